@@ -21,6 +21,9 @@ export class TextReader {
   #encoding = ''
   #decoder: Decoder | null = null
   #lines = 1
+  /** Reads the same bytes as UTF-8, as long as they are valid in it. */
+  #utf8Decoder: Decoder | null = null
+  #isAscii = true
 
   /**
    * @param encoding - The encoding of a text whose beginning shows no other one.
@@ -29,6 +32,11 @@ export class TextReader {
   constructor(encoding?: string, advice = 'save the text as UTF-8') {
     this.#stated = encoding
     this.#advice = advice
+  }
+
+  /** A code page accepts almost any bytes, but its own letters are hardly ever valid UTF-8. */
+  get mayMisreadUtf8(): boolean {
+    return this.#utf8Decoder !== null && !this.#isAscii
   }
 
   /** The text of the next bytes. @throws SyntaxError that says in one line why they are no text */
@@ -46,7 +54,9 @@ export class TextReader {
         throw new SyntaxError('it is a ZIP archive or a workbook: unpack it, or save the sheet as CSV')
       this.#encoding = encodingOf(bytes) ?? this.#stated ?? 'utf-8'
       this.#decoder = new TextDecoder(this.#encoding, { fatal: true })
+      if (!this.#encoding.startsWith('utf-')) this.#utf8Decoder = new TextDecoder('utf-8', { fatal: true })
     }
+    this.#tryUtf8(bytes)
     let text: string
     try {
       // Without `stream`, Node takes windows-1252 for Latin-1, which has no euro sign.
@@ -61,6 +71,14 @@ export class TextReader {
     if (control !== null) throw this.#fault(text, control[0])
     this.#lines += lineFeedsIn(text)
     return text
+  }
+
+  #tryUtf8(bytes: Uint8Array): void {
+    try {
+      if (/\P{ASCII}/u.test(this.#utf8Decoder?.decode(bytes, { stream: true }) ?? '')) this.#isAscii = false
+    } catch {
+      this.#utf8Decoder = null
+    }
   }
 
   #fault(text: string, mark: string): SyntaxError {

@@ -19,9 +19,11 @@ export function nullOptionFor(column: string, text: string): SuggestedOption {
   return ['--null', `${isPlainName(column) && !column.includes(':') ? column : JSON.stringify(column)}:${text}`]
 }
 
-/** Whether common programs write the text for a missing value. This decides only what the import suggests. */
+/** Whether common programs write the text for a missing value or a failed formula. This decides only suggestions. */
 export function looksLikeNull(text: string): boolean {
-  return /^(?:null|\(null\)|\\N|#?N\/A|NA|<NA>|NaT|#NV|none|nil|[-.?]|0000-00-00(?: 00:00:00)?)$/i.test(text)
+  return /^(?:null|\(null\)|\\N|#?N\/A|NA|<NA>|NaT|#NV|#[A-Z/0]+[!?]|none|nil|[-.?]|0000-00-00(?: 00:00:00)?)$/i.test(
+    text
+  )
 }
 
 /**

@@ -6,6 +6,8 @@ import { type DecimalMark, decimalMarks, type Notation } from './notation.ts'
 
 /** A double keeps any number with so few digits. */
 const exactDigits = 15
+/** The further digits of sqlite3 can be wrong: it prints 10.25 as 10.249999999999999999. */
+const reliableDigits = 18
 const integerPattern = /^-?(?:0|[1-9]\d{0,14})$/
 const ambiguousPattern = /^[+-]?[1-9]\d{0,2}\.\d{3}$/
 const patterns = { '.': patternsFor('.', ','), ',': patternsFor(',', '.') }
@@ -44,6 +46,15 @@ export function numberOfWritten(written: WrittenNumber, { round }: Notation, not
   }
   const fault = `${written.roundingText}: to keep its digits, give the column the type text`
   throw isRoundable ? new CellError(`${fault}, or else add --round`, ['--round']) : new CellError(fault)
+}
+
+/** Whether a long fraction has the digits of a double, as sqlite3 and `%.17g` print it, unlike an exact decimal. */
+export function isPrintedDouble(text: string): boolean {
+  const digitsOf = (decimal: string): string => decimal.replaceAll(/^[-0.,]+|e.*|\D/gi, '').slice(0, reliableDigits)
+  const digits = digitsOf(text)
+  if (digits.length <= exactDigits) return false
+  const expected = digitsOf(Number(text).toPrecision(digits.length))
+  return digits === expected || (digits.length === reliableDigits && digitsOf(String(BigInt(digits) + 1n)) === expected)
 }
 
 function withAssumedPoint(text: string, { hasSemicolons }: Notation, note: NoteChange): string {

@@ -22,7 +22,7 @@ interface TextInLine {
 
 /** A column is ordinary text if it has more different outliers, or fewer values for each of them. */
 const outliersMax = 8
-const valuesPerOutlier = 10
+const valuesPerOutlier = 2
 /** A column of a few words, such as a status, is not examined further after it has begun with this many. */
 const leadingMisfitsMax = 1_000
 
@@ -30,8 +30,11 @@ const leadingMisfitsMax = 1_000
 const databaseNulls: readonly string[] = ['NULL', 'null', '\\N', '#N/A']
 const codeNamePattern =
   /phone(?: ?n(?:o|um|umber))?\W*$|telefon|\b(?:tel|fax|mobile?|msisdn|zip(?:code)?|postal|post(?:al)? ?code|plz|isbn|ean)\b/i
-/** Ten or more digits are rarely an amount, unless they are the seconds or milliseconds since 1970. */
-const longCodePattern = /^(?!1\d{9}(?:\d{3})?$)\d{10,}$/
+/**
+ * Ten or more digits are rarely an amount, unless they are the seconds or milliseconds since 1970. pandas appends `.0`
+ * in a column with missing values.
+ */
+const longCodePattern = /^(?!1\d{9}(?:\d{3})?\b)\d{10,}(?:\.0)?$/
 
 const codeText = 'may be a phone number or a code: if it is an amount'
 const none: readonly ColumnReading[] = []
@@ -136,13 +139,14 @@ export class ColumnSurvey {
   }
 
   #adviseOnValues(settled: ReadonlyMap<string, string | undefined>): ColumnAdvice {
-    const { type, option, resembles } = this.#readings[0]!
+    const { type, option, resembles, needsRounding } = this.#readings[0]!
     const example = this.#decisive!
     if (resembles !== undefined)
       return keepText({ line: example.line, text: this.#obstacleTo(resembles, example.text) })
     if (this.#hasCodes()) return keepText(remark(example, `${codeText}, use the type ${type}`))
     if (type === 'json' && !this.#outliers.has('null') && this.#readings.some(each => each.type === 'text[]'))
       return keepText(remark(example, 'is an empty array with the type text[], and an empty object with the type json'))
+    if (needsRounding === true) return { type, options: [['--round']], remarks: [] }
     const alternatives = this.#alternatives()
     const isPlain = option === undefined && (type !== 'number' || alternatives.length < 2)
     if (isPlain) return { type, options: [], remarks: [] }

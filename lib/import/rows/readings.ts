@@ -5,6 +5,7 @@ import type { SuggestedOption } from '../cells/cell-error.ts'
 import { valueOfCell } from '../cells/cell-values.ts'
 import type { CellChange } from '../cells/change-counts.ts'
 import { type DecimalMark, dateOrders, decimalMarks, type Notation } from '../cells/notation.ts'
+import { isPrintedDouble } from '../cells/numbers.ts'
 
 export interface ColumnReading {
   /** Null if the cells are right as they are. */
@@ -12,6 +13,8 @@ export interface ColumnReading {
   readonly fits: (cell: string) => boolean
   /** The option that the reading needs. */
   readonly option?: SuggestedOption
+  /** Some cells are doubles with surplus digits, so `--round` restores them and loses nothing. */
+  readonly needsRounding?: boolean
   /** The cells stay text, because this type would lose something or need a guess. */
   readonly resembles?: TypeName
   /**
@@ -49,10 +52,17 @@ function numberReadings(notation: Notation): readonly ColumnReading[] {
   const plain = demanding(conversion('number', numberBeginning, notation, ['numberPrefix', 'thousands']))
   const withMark = (decimalMark: DecimalMark): ColumnReading =>
     conversion('number', numberBeginning, { ...notation, decimalMark }, ['numberPrefix'])
-  if (notation.decimalMark !== undefined) return [plain, withMark(notation.decimalMark)]
+  const rounding = conversion('number', numberBeginning, { ...notation, round: true }, ['numberPrefix', 'thousands'])
+  const doubles: ColumnReading = {
+    type: 'number',
+    needsRounding: true,
+    fits: cell => plain.fits(cell) || (isPrintedDouble(cell) && rounding.fits(cell))
+  }
+  if (notation.decimalMark !== undefined) return [plain, withMark(notation.decimalMark), doubles]
   return [
     plain,
-    ...decimalMarks.map((mark): ColumnReading => ({ ...withMark(mark), option: ['--decimal-mark', mark] }))
+    ...decimalMarks.map((mark): ColumnReading => ({ ...withMark(mark), option: ['--decimal-mark', mark] })),
+    doubles
   ]
 }
 
