@@ -1,6 +1,6 @@
 // Random records and queries with every feature of a list, and their results by a scan.
 import type { Random } from '../../lib/base/random.ts'
-import { allOf, type Group, type IndexFilter, oneOf, within } from '../../lib/collection/collection.ts'
+import { allOf, type Group, type IndexFilter, noneOf, oneOf, within } from '../../lib/collection/collection.ts'
 
 export type Value = null | boolean | number | string
 export type Post = Readonly<Record<string, unknown>>
@@ -84,10 +84,15 @@ function compare(a: Value, b: Value): number {
   return a === b ? 0 : rankOf(a) - rankOf(b) || (a! < b! ? -1 : 1)
 }
 
+function compareTuples(names: readonly Name[], a: readonly Value[], b: readonly Value[]): number {
+  return names.map((name, at) => (descending.includes(name) ? -1 : 1) * compare(a[at]!, b[at]!)).find(Boolean) ?? 0
+}
+
 /** What a query gives for a field. A record needs a value for each of the tests. */
 interface Constraint<Given = unknown> {
   readonly given: Given
   readonly tests: readonly ((value: Value) => boolean)[]
+  readonly isNegated?: boolean
 }
 
 function drawChoice(random: Random, name: Name, mayNeedAll: boolean, options: [] | [object]): Constraint {
@@ -97,6 +102,12 @@ function drawChoice(random: Random, name: Name, mayNeedAll: boolean, options: []
     return { given: allOf(values, ...options), tests }
   const isPlain = values.length === 1 && options.length === 0
   return { given: isPlain ? values[0] : oneOf(values, ...options), tests: [value => tests.some(test => test(value))] }
+}
+
+function drawExclusion(random: Random, name: Name, options: [] | [object]): Constraint {
+  const values = several(random.below(4), () => pick<Value>(random, valuesOf[name]))
+  const isListed = (value: Value): boolean => values.some(each => value === canonical(name, each))
+  return { given: noneOf(values, ...options), tests: [isListed], isNegated: true }
 }
 
 function drawBounds(random: Random, name: Name): Constraint<object> {
@@ -139,12 +150,13 @@ export class ModelQuery {
     for (const name of names.slice(0, count)) this.#where.push(drawChoice(random, name, name === needsAll, []))
     const next = names[count]
     this.#bounds = next !== undefined && random.chance(0.2) ? drawBounds(random, next) : null
-    while (random.chance(0.35)) {
-      const name = pick(random, ['likes', 'likes', 'likes', ...Object.keys(valuesOf)] as Name[])
+    while (random.chance(0.4)) {
+      const name = pick(random, ['likes', 'likes', 'likes', ...names, ...names, ...Object.keys(valuesOf)] as Name[])
       const options: [] | [object] = optionsOf[name] ? [optionsOf[name]] : []
       const { given, tests } = drawBounds(random, name)
       const bounded = { given: within(given, ...options), tests }
-      this.#filter.set(name, random.chance(0.4) ? bounded : drawChoice(random, name, isInArray(name), options))
+      const chosen = drawChoice(random, name, isInArray(name), options)
+      this.#filter.set(name, pick(random, [bounded, chosen, drawExclusion(random, name, options)]))
     }
     this.selection = {
       where: Object.fromEntries(this.#where.map(({ given }, at) => [names[at], given])),
@@ -159,23 +171,32 @@ export class ModelQuery {
   }
 
   compare(a: Match, b: Match): number {
-    const names = this.#names.slice(this.#where.length)
-    const orders = names.map((name, at) => (descending.includes(name) ? -1 : 1) * compare(a.rest[at]!, b.rest[at]!))
-    return (this.reverse ? -1 : 1) * (orders.find(Boolean) ?? compare(a.key, b.key))
+    const order = compareTuples(this.#names.slice(this.#where.length), a.rest, b.rest)
+    return (this.reverse ? -1 : 1) * (order || compare(a.key, b.key))
   }
 
-  groups(posts: Posts, orderBy: 'count' | 'sum' | undefined): Group[] {
+  /** Returns fields for `by`, in any order. */
+  drawFields(random: Random): Name[] {
+    const names = this.#names.filter(name => !isInArray(name))
+    return [...new Set(several(1 + random.below(3), () => pick(random, names)))]
+  }
+
+  groups(posts: Posts, orderBy: 'count' | 'sum' | undefined, by?: readonly Name[]): Group<unknown>[] {
     const matches = this.scan(posts)
-    const groups = [...new Set(matches.map(({ rest }) => rest[0]!))].map(value => {
-      const members = matches.filter(({ rest }) => rest[0] === value)
-      return { value, count: members.length, sum: this.hasAmount ? sumOf(members) : 0 }
+    const valuesIn = ({ post, rest }: Match): Value[] => (by ? tuplesOf(post, by)[0]! : [rest[0]!])
+    if (by) matches.sort((a, b) => (this.reverse ? -1 : 1) * compareTuples(by, valuesIn(a), valuesIn(b)))
+    const texts = matches.map(match => JSON.stringify(valuesIn(match)))
+    const groups = [...new Set(texts)].map(text => {
+      const members = matches.filter((_, at) => texts[at] === text)
+      const values = valuesIn(members[0]!)
+      return { value: by ? values : values[0], count: members.length, sum: this.hasAmount ? sumOf(members) : 0 }
     })
     return orderBy ? groups.sort((a, b) => (this.reverse ? 1 : -1) * (a[orderBy] - b[orderBy])) : groups
   }
 
   #matchesOf(key: string, post: Post): Match[] {
-    for (const [name, { tests }] of this.#filter)
-      if (!tests.every(test => tuplesOf(post, [name]).some(([value]) => test(value!)))) return []
+    for (const [name, { tests, isNegated = false }] of this.#filter)
+      if (tests.every(test => tuplesOf(post, [name]).some(([value]) => test(value!))) === isNegated) return []
     const where = this.#where
     const tuples = tuplesOf(post, this.#names).filter(
       tuple =>

@@ -29,13 +29,18 @@ interface Call {
   expect(posts: Posts): unknown
 }
 
-function drawCall(random: Random, kind = pick(random, ['page', 'page', 'page', 'count', 'sum', 'groups'])): Call {
+function drawCall(random: Random, kind = pick(random, ['page', 'page', 'page', 'count', 'sum', 'groups', 'by'])): Call {
   const query = new ModelQuery(random, kind === 'groups')
   const { selection, reverse, hasAmount } = query
   const limit = 1 + random.below(5)
-  if (kind === 'groups') {
+  if (kind === 'groups' || kind === 'by') {
     const orderBy = pick(random, [undefined, 'count', hasAmount ? 'sum' : undefined] as const)
     const options = { ...selection, reverse, limit, orderBy, sum: hasAmount ? 'amount' : undefined }
+    if (kind === 'by') {
+      const withBy = { ...options, by: query.drawFields(random), limit: pick(random, [limit, undefined]) }
+      const expect = (posts: Posts): unknown => query.groups(posts, orderBy, withBy.by).slice(0, withBy.limit)
+      return { query, options: withBy, ask: (view, more) => view.groups({ ...withBy, ...more }), expect }
+    }
     const expect = (posts: Posts): unknown => query.groups(posts, orderBy).slice(0, limit)
     return { query, options, ask: (view, more) => view.groups({ ...options, ...more }), expect }
   }
@@ -210,7 +215,7 @@ collectionTest(t, 'live pages, sums and groups follow every change', async (t, w
     }
     follow(index.live(options), result => [found(result.entries), result.total], { query, options, expect })
   }
-  for (const call of several(4, () => drawCall(random, 'groups')))
+  for (const call of ['groups', 'by'].flatMap(kind => several(3, () => drawCall(random, kind))))
     follow(indexOf(call.query).liveGroups({ limit: 1, ...call.options }), ({ groups }) => groups, call)
   for (const call of several(4, () => drawCall(random, 'sum')))
     if (call.query.hasAmount) follow(indexOf(call.query).liveSum('amount', call.options), ({ sum }) => sum, call)

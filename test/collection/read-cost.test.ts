@@ -55,6 +55,7 @@ function readsOf(db: Client, at: { readonly atRevision?: number }): Record<strin
     'page with an offset': () => owner.page({ ...mine, limit: 5, offset: 10, ...at }),
     'filtered page': () => owner.page({ ...mine, filter: { code: 'me-3' }, limit: 5, ...at }),
     sum: () => owner.sum('at', { ...mine, ...at }),
+    'groups by fields': () => owner.groups({ ...mine, by: ['at', 'owner'], ...at }),
     groups: () => owner.groups({ ...mine, limit: 5, ...at })
   }
 }

@@ -1,6 +1,14 @@
 // Calls that the compiler accepts. `types.test.ts` compiles this file with mistakes added, and nothing runs it.
 import * as v from 'valibot'
-import { allOf, type Collection, createCollection, jsonOf, oneOf, within } from '../../lib/collection/collection.ts'
+import {
+  allOf,
+  type Collection,
+  createCollection,
+  jsonOf,
+  noneOf,
+  oneOf,
+  within
+} from '../../lib/collection/collection.ts'
 import type { Client, Store } from '../../lib/index.ts'
 
 declare const db: Client
@@ -77,6 +85,7 @@ await by.status.count({
     plan: oneOf(['paid'], { default: 'free' }),
     'tags[]': allOf(['a', 'b']),
     'items[].sku': 'a',
+    status: noneOf(['closed']),
     'billing.city': null,
     'labels.colour': 'red'
   }
@@ -88,6 +97,10 @@ export const tag: string = (await by.tag.liveGroups({ filter: { urgent: true }, 
   .value
 export const owner: string | null = (await by.owner.groups({ limit: 1 }))[0]!.value
 export const due: string = (await by.tag.groups({ where: { tags: 'a' }, limit: 1 }))[0]!.value
+export const pair: [number, 'open' | 'closed'] = (await by.status.groups({ ...query, by: ['priority', 'status'] }))[0]!
+  .value
+export const day: [string] = (await db.transact(tx => tx.in(by.tag).groups({ where: { tags: 'a' }, by: ['due'] })))[0]!
+  .value
 
 createCollection(db, 't/', Ticket, {})
 

@@ -8,16 +8,17 @@ import type {
   StepsOf,
   ValueAt
 } from '../definition/field-types.ts'
-import type { AllOf, FieldBounds, MatchOptions, OneOf, Within } from './operators.ts'
+import type { AllOf, FieldBounds, MatchOptions, NoneOf, OneOf, Within } from './operators.ts'
 
 // The compiler can spell out a private alias in the declarations of a user's program, but would have to name an
 // interface.
-/** Conditions that the node checks in the records themselves. */
+/** Conditions that the node checks for each selected record. */
 type FilterOptions<Conditions = Readonly<Record<string, Condition<PlainValue, true>>>> = {
   /**
    * Up to 16 conditions by their paths, such as `address.city`. A path with `[]` matches if any element does. The node
-   * reads each record that `where` and `bounds` select, until it has found enough. A field that an index of the
-   * collection declares as a date compares instants, if all values of its condition are dates.
+   * reads each record that `where` and `bounds` select, until it has found enough. It needs no record for a field
+   * outside arrays that this index has with the same options. A field that an index of the collection declares as a
+   * date compares instants, if all values of its condition are dates.
    */
   readonly filter?: Conditions | undefined
   /**
@@ -88,6 +89,13 @@ export type GroupFilterOf<V, Fields, Given = never> = Fields extends readonly [i
 
 type Stored<Value> = Value extends Date ? string : Value
 
+/** The values of the fields that `By` names. */
+export type GroupValuesOf<V, Fields, By> = { -readonly [At in keyof By]: NamedValueOf<V, Fields, By[At]> }
+
+type NamedValueOf<V, Fields, Name> = Name extends unknown
+  ? GroupValueOf<V, Fields, Exclude<FieldNameOf<Fields>, Name>>
+  : never
+
 /** The values of the first field whose name is not among `Named`. */
 export type GroupValueOf<V, Fields, Named> = Fields extends readonly [infer Next, ...infer Rest]
   ? NameOf<StepsOf<Next>> extends Named
@@ -100,6 +108,17 @@ export type FieldNameOf<Fields> = Fields extends readonly [unknown, ...unknown[]
   ? NameOf<StepsOf<Fields[number]>>
   : string
 
+/** The names of the fields that are not in an array. */
+export type GroupedNameOf<Fields> = Fields extends readonly [unknown, ...unknown[]]
+  ? NameOutsideArrays<Fields[number]>
+  : string
+
+type NameOutsideArrays<Field> = Field extends unknown
+  ? [ArraySteps<Field>] extends [never]
+    ? NameOf<StepsOf<Field>>
+    : never
+  : never
+
 /** The names of the fields that can have numbers, and are not in an array. */
 export type SummedNameOf<V, Fields> = Fields extends readonly [unknown, ...unknown[]]
   ? NameIfSummable<V, Fields[number]>
@@ -108,9 +127,7 @@ export type SummedNameOf<V, Fields> = Fields extends readonly [unknown, ...unkno
 type NameIfSummable<V, Field> = Field extends unknown
   ? [Extract<QueryValueOf<V, Field>, number>] extends [never]
     ? never
-    : [ArraySteps<Field>] extends [never]
-      ? NameOf<StepsOf<Field>>
-      : never
+    : NameOutsideArrays<Field>
   : never
 
 /** The values of all fields, which `get` needs. */
@@ -122,6 +139,7 @@ export type UniqueValues = Readonly<Record<string, NonNullable<PlainValue>>>
 
 type Operators<Value, IsInArray, Options> =
   | OneOf<Value, Options>
+  | NoneOf<Value, Options>
   | Within<Widened<Value>, Options>
   | (IsInArray extends true ? AllOf<Value, Options> : never)
 

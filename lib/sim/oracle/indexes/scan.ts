@@ -87,7 +87,8 @@ export class IndexScan {
     const compare = (a: ScanMatch, b: ScanMatch): number => (reverse ? -1 : 1) * this.#compare(a, b, values.length)
     return records
       .filter(
-        ({ key, value }) => this.namespaceOf(key) === namespace && conditions.every(each => this.#holds(each, value))
+        ({ key, value }) =>
+          this.namespaceOf(key) === namespace && conditions.every(each => this.#holds(each, value) === !each.isNegated)
       )
       .flatMap(record => {
         const fitting = this.tuplesOf(record.value)

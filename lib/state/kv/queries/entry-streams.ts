@@ -5,6 +5,7 @@
 import { Heap } from '../../../base/heap.ts'
 import type { RangeCursor } from '../../../storage/lsm/range-cursor.ts'
 import { userKeyAt } from '../../../storage/rows/row-format.ts'
+import type { EntryFilter } from '../indexes/entry-filter.ts'
 import type { BoundedRange } from '../indexes/hidden-keys.ts'
 import { decodeNumber, type FieldOrder } from '../indexes/term.ts'
 import type { EntryCursor, EntryPage } from '../table/cursor.ts'
@@ -60,6 +61,7 @@ export class StoredStream implements EntryStream, EntryPage {
   #passedKey: string | null = null
   #unwanted = 0
   #numbers: NumberReader | undefined
+  #tester: EntryTester | undefined
 
   constructor(walk: Walk, head: string, positions: BoundedRange, cursor: EntryCursor) {
     this.head = head
@@ -79,6 +81,13 @@ export class StoredStream implements EntryStream, EntryPage {
     this.#numbers ??= new NumberReader(this.#sortKeyAt + start, order)
     this.#cursor.writeTo(this.#numbers)
     return this.#numbers.value
+  }
+
+  /** Tests the current entry without making a string. All calls must give the same filter. */
+  passes(filter: EntryFilter): boolean {
+    this.#tester ??= new EntryTester(this.#walk.prefix.length, filter)
+    this.#cursor.writeTo(this.#tester)
+    return this.#tester.passes
   }
 
   step(floor: string | null): boolean | undefined {
@@ -151,6 +160,27 @@ class NumberReader implements EntryPage {
 
   addVersion({ key }: Version): boolean {
     this.value = decodeNumber(key, this.#start, this.#order)
+    return true
+  }
+}
+
+class EntryTester implements EntryPage {
+  passes = false
+  readonly #termAt: number
+  readonly #filter: EntryFilter
+
+  constructor(termAt: number, filter: EntryFilter) {
+    this.#termAt = termAt
+    this.#filter = filter
+  }
+
+  addRow({ bytes, keyAt }: RangeCursor): boolean {
+    this.passes = this.#filter.passes(bytes, keyAt + userKeyAt + this.#termAt)
+    return true
+  }
+
+  addVersion({ key }: Version): boolean {
+    this.passes = this.#filter.passes(key, this.#termAt)
     return true
   }
 }
