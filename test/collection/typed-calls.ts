@@ -102,6 +102,15 @@ export const pair: [number, 'open' | 'closed'] = (await by.status.groups({ ...qu
 export const day: [string] = (await db.transact(tx => tx.in(by.tag).groups({ where: { tags: 'a' }, by: ['due'] })))[0]!
   .value
 
+const owned = by.owner.matching(
+  { owner: 'ada' },
+  {
+    dependants: ({ value: { status, priority } }) => [by.status.matching({ status, priority })],
+    onDelete: (tx, { value }) => tx.in(tickets).delete(value.id)
+  }
+)
+await tickets.deleteWith('1', [owned], { atomic: false, onDelete: (_, { value }) => value.due.getTime() })
+
 createCollection(db, 't/', Ticket, {})
 
 const untyped = createCollection(db, 'u/', 'json', { indexes: { x: { fields: ['a.b', '-c'], only: { d: [1] } } } })

@@ -135,6 +135,11 @@ export type UniqueValuesOf<V, Fields> = Fields extends readonly [unknown, ...unk
   ? { readonly [Each in Fields[number] as NameOf<StepsOf<Each>>]: NonNullable<QueryValueOf<V, Each>> }
   : UniqueValues
 
+/** The values of the first field, and perhaps of those that follow, which `matching` needs. */
+export type MatchingValuesOf<V, Fields> = Fields extends readonly [infer First, ...unknown[]]
+  ? Shown<UniqueValuesOf<V, [First]> & Partial<UniqueValuesOf<V, Fields>>>
+  : UniqueValues
+
 export type UniqueValues = Readonly<Record<string, NonNullable<PlainValue>>>
 
 type Operators<Value, IsInArray, Options> =

@@ -1,0 +1,132 @@
+// One transaction of `deleteWith`. A record is deleted only by a transaction that sees none of its dependants left.
+//
+// The step walks the tree depth first, and lists each record after all its dependants, until it is full. Its commit
+// compares these queries, so it runs again if somebody has added a dependant. It writes only after the walk, because
+// each query would otherwise have to go through all earlier deletions.
+import { refuseInput } from '../../base/errors.ts'
+import { quote } from '../../base/message-text.ts'
+import { decodeText, type Key, toBinaryString } from '../../client/encoding.ts'
+import type { Entry } from '../../client/results.ts'
+import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
+import { type DeletionRule, type Matching, parseDependants } from './matching.ts'
+
+/**
+ * One round trip reads the first dependants of this many records. Both numbers are small, because the commit also
+ * compares what the step has read in vain.
+ */
+const readAhead = { records: 32, dependants: 16 }
+
+/** The first records of a matching. If they are fewer than `limit`, it has no others. */
+interface Dependants {
+  readonly matching: Matching
+  readonly limit: number
+  readonly records: readonly Entry<unknown>[]
+}
+
+interface FoundRecord {
+  readonly rule: DeletionRule
+  readonly key: Key
+  readonly dependants: readonly Dependants[]
+}
+
+/** Call `collect` with the root, and then `apply`. */
+export class DeletionStep {
+  readonly #attempt: TransactionAttempt
+  readonly #capacity: number
+  /** The records to delete by their full keys, each after its dependants. */
+  readonly #listed = new Map<string, FoundRecord>()
+  /** The records whose dependants the walk has entered. Those that are not listed yet lead to the current one. */
+  readonly #entered = new Set<string>()
+
+  constructor(attempt: TransactionAttempt, capacity: number) {
+    this.#attempt = attempt
+    this.#capacity = capacity
+  }
+
+  get #room(): number {
+    return this.#capacity - this.#listed.size
+  }
+
+  /** Lists the records with their dependants. Resolves with false if the step is full before that is done. */
+  async collect(rule: DeletionRule, records: readonly Entry<unknown>[]): Promise<boolean> {
+    for (let next = 0; next < records.length; ) {
+      if (this.#room === 0) return false
+      const batch = records.slice(next, (next += Math.min(readAhead.records, this.#room)))
+      for (const found of await Promise.all(batch.map(record => this.#readAhead(rule, record))))
+        if (!(await this.#collectRecord(found))) return false
+    }
+    return true
+  }
+
+  /** Deletes the listed records, and resolves with their number. */
+  async apply(): Promise<number> {
+    for (const { rule, key } of this.#listed.values()) {
+      const tx = rule.collection.joinTransaction(this.#attempt)
+      // An earlier `onDelete` may have changed the record, or deleted it.
+      const record = rule.onDelete && (await tx.get(key))
+      if (record) await rule.onDelete(tx, record)
+      tx.delete(key)
+    }
+    await this.#refuseNewDependants()
+    return this.#listed.size
+  }
+
+  async #readAhead(rule: DeletionRule, record: Entry<unknown>): Promise<FoundRecord> {
+    const key = record.keyBytes ?? record.key
+    const matchings = rule.dependants ? parseDependants(rule.dependants(record)) : []
+    const limit = Math.min(readAhead.dependants, this.#room)
+    return { rule, key, dependants: await Promise.all(matchings.map(matching => this.#read(matching, limit))) }
+  }
+
+  async #read(matching: Matching, limit: number): Promise<Dependants> {
+    return { matching, limit, records: await matching.read(this.#attempt, limit) }
+  }
+
+  async #collectRecord(found: FoundRecord): Promise<boolean> {
+    const name = toBinaryString(storedKeyOf(found))
+    if (this.#listed.has(name)) return true
+    if (this.#entered.has(name))
+      refuseInput(`${describe(found)} depends on itself: remove a reference of that cycle first`)
+    this.#entered.add(name)
+    for (const dependants of found.dependants) if (!(await this.#collectAll(dependants, 0))) return false
+    if (this.#room === 0) return false
+    this.#listed.set(name, found)
+    return true
+  }
+
+  async #collectAll({ matching, limit, records }: Dependants, collected: number): Promise<boolean> {
+    if (!(await this.collect(matching.rule, records.slice(collected)))) return false
+    if (records.length < limit) return true
+    if (this.#room === 0) return false
+    // Records that another matching has listed take no room, so the limit at least doubles to get past them.
+    return await this.#collectAll(await this.#read(matching, limit + Math.max(limit, this.#room)), limit)
+  }
+
+  /** The walk has not seen the writes of `onDelete`, so it repeats each query that one of them could match. */
+  async #refuseNewDependants(): Promise<void> {
+    const puts = [...this.#attempt.writes.byKey].filter(([, { value }]) => value)
+    const putsByPrefix = new Map<string, typeof puts>()
+    for (const found of this.#listed.values()) {
+      for (const { matching } of found.dependants) {
+        const prefix = toBinaryString(matching.rule.scope.namespace.prefix)
+        if (!putsByPrefix.has(prefix))
+          putsByPrefix.set(
+            prefix,
+            puts.filter(([name]) => name.startsWith(prefix))
+          )
+        if (!putsByPrefix.get(prefix)!.some(([, { value }]) => matching.mayInclude(value!))) continue
+        const [added] = await matching.read(this.#attempt, 1)
+        if (added)
+          refuseInput(`\`onDelete\` has stored ${quote(added.key)}, which depends on the deleted ${describe(found)}`)
+      }
+    }
+  }
+}
+
+function storedKeyOf({ rule, key }: FoundRecord): Uint8Array {
+  return rule.scope.namespace.toStoredKey(key)
+}
+
+function describe(found: FoundRecord): string {
+  return quote(decodeText(storedKeyOf(found)))
+}
