@@ -28,7 +28,7 @@ const commonFeatures = [
   'index passes the check on a replica'
 ]
 
-/** The faults of a day may prevent these. If a change of the code makes the fixed seed miss one, choose another. */
+/** The faults of a day may prevent these. If a change of the code makes the fixed seeds miss one, choose others. */
 const rarerFeatures = [
   'get',
   'oneOf',
@@ -56,7 +56,7 @@ const rarerFeatures = [
   'corruption',
   'crash'
 ]
-const fixedSeed = 302
+const fixedSeeds = [308, 314]
 
 const tally: Tally = new Map()
 const missing = (features: readonly string[]): string[] => features.filter(feature => !tally.get(feature))
@@ -67,8 +67,8 @@ t.test('each query of the daily seeds returns what a scan would', async t => {
   t.same(missing(commonFeatures), [])
 })
 
-t.test('together with a fixed seed, they reach all features', async t => {
-  t.equal((await runCollectionSeed(fixedSeed, tally)).violation, null)
+t.test('together with fixed seeds, they reach all features', async t => {
+  for (const seed of fixedSeeds) t.equal((await runCollectionSeed(seed, tally)).violation, null)
   t.same(missing(rarerFeatures), [])
   t.comment(JSON.stringify(Object.fromEntries(tally)))
 })
