@@ -72,6 +72,7 @@ class ShopRun {
     ])
     await this.#sleep(5_000)
     for (const atomic of [false, true]) await this.#deleteAndUndo(shop, atomic)
+    for (const atomic of [false, true]) await this.#deleteBesideLateOrder(shop, shops[1]!, atomic)
     for (const key of customerKeys) await this.#delete(shop, key, { atomic: false })
     assert.deepEqual(await contentsOf(shop), [['count', 0]])
     return await this.#audit(shop, first)
@@ -93,8 +94,14 @@ class ShopRun {
   }
 
   /** Half of the writers only read the parent. The others also write it, and so conflict with each other. */
-  async #insert({ home, tables }: Shop, level: number, key: string, parentKey?: string): Promise<void> {
-    const [identity, writesParent] = [++this.#identities, this.#random.chance(0.5)]
+  async #insert(
+    { home, tables }: Shop,
+    level: number,
+    key: string,
+    parentKey?: string,
+    writesParent = this.#random.chance(0.5)
+  ): Promise<void> {
+    const identity = ++this.#identities
     const inserted = home.transact(async tx => {
       let row: Row = { identity, owner: identity }
       if (parentKey !== undefined) {
@@ -165,7 +172,7 @@ class ShopRun {
       if (!options.atomic && writes > stepRecordsMax) throw new StrettoError('TOO_LARGE', 'the step is too large')
       tx.in(home).increment('count', -1)
       // The attempts that turn out too large all begin with the same records, so only each first one counts.
-      if (options.atomic || writes === 0) options.onDelete?.(tx, record)
+      return (options.atomic || writes === 0) && options.onDelete?.(tx, record)
     }
     const below = (level: number, parent: string): Matching[] =>
       tables
@@ -184,6 +191,13 @@ class ShopRun {
     if (revisions.length > 1) this.#features.add('steps')
     if (revisions.length === 0 && next !== null) this.#features.add('reused key')
     return revisions
+  }
+
+  /** Random writers seldom hit the moment between the last query of a deletion and its commit. */
+  async #deleteBesideLateOrder(shop: Shop, rival: Shop, atomic: boolean): Promise<void> {
+    await this.#insert(shop, 0, 'c')
+    let late: Promise<void> | undefined
+    await this.#delete(shop, 'c', { atomic, onDelete: () => (late ??= this.#insert(rival, 1, 'c0', 'c', false)) })
   }
 
   async #deleteAndUndo(shop: Shop, atomic: boolean): Promise<void> {
