@@ -6,7 +6,7 @@ import { RowCache } from '../../../lib/state/kv/table/row-cache.ts'
 import { StateTable } from '../../../lib/state/kv/table/state-table.ts'
 import { Version } from '../../../lib/state/kv/table/version.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
-import { MemtableKeys, OrderedKeys } from '../../../lib/storage/rows/memtable-keys.ts'
+import { MemtableKeys } from '../../../lib/storage/rows/memtable-keys.ts'
 import { bytes, text } from './harness.ts'
 
 /** Nothing is read from disk. */
@@ -122,27 +122,6 @@ void t.test('keys that are overwritten repeatedly keep few blocks in memory', as
   table.closeView(view)
   table.releaseBlocks()
   t.ok(table.unflushedBytes < bound)
-})
-
-void t.test('`OrderedKeys` returns keys in order from both ends', async t => {
-  fc.assert(
-    fc.property(
-      fc.uniqueArray(fc.string({ minLength: 1, maxLength: 3 }), { maxLength: 50 }),
-      fc.string(),
-      (keys, at) => {
-        const ordered = new OrderedKeys<string>()
-        for (const key of keys) ordered.set(key, key)
-        const sorted = keys.toSorted()
-        for (const count of [1, 4, 100]) {
-          const above = sorted.filter(key => key >= at)
-          const below = sorted.filter(key => key < at).toReversed()
-          t.same(ordered.above(at, count), above.slice(0, count))
-          t.same(ordered.below(at, count), below.slice(0, count))
-          t.same(ordered.below(null, count), sorted.toReversed().slice(0, count))
-        }
-      }
-    )
-  )
 })
 
 void t.test('the keys of several memtables are merged in order, without duplicates', async t => {

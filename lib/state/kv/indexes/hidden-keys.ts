@@ -38,6 +38,10 @@ export function kindOfHidden(key: string): HiddenKind {
   return key[hiddenHeaderBytes - 1] as HiddenKind
 }
 
+export function isIndexEntry(key: string): boolean {
+  return kindOfHidden(key) === hiddenKind.entry && key.startsWith(hiddenPrefix)
+}
+
 /** The value of a unique term that this many records have; null for none. */
 export function encodeHolderCount(count: number): Uint8Array | null {
   if (count <= 0) return null
