@@ -26,8 +26,11 @@ export function introductionOf({ machine, settings, workloads: names, remarks }:
       ? [`A proxy delays the traffic between zones by ${settings.delayMs} ms in each direction.`]
       : []),
     ...remarks,
-    'A figure is the median of several rounds, with their range in parentheses. A caller waits for each answer before ' +
-      'its next call. p99 is the time within which 99 % of the calls were answered.'
+    'A figure is the median of its rounds, with their range in parentheses.',
+    settings.perSecond === undefined
+      ? 'A caller waits for each answer before its next call.'
+      : 'Calls begin at a fixed rate, whether or not earlier ones have ended.',
+    'p99 is the time within which 99 % of the calls were answered.'
   ]
 }
 

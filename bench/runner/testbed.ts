@@ -96,9 +96,10 @@ export class Testbed {
 
   readonly #remove = (): void => {
     process.off('exit', this.#remove)
-    for (const [child, signal] of this.#children) child.kill(signal)
+    // After SIGTERM, an embedded node would go on writing to its directory for a while.
+    for (const [child, signal] of this.#children) child.kill(signal === 'SIGTERM' ? 'SIGKILL' : signal)
     for (const group of this.#groups) group.killAll()
-    for (const directory of this.#directories) rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
+    for (const directory of this.#directories) removeDirectory(directory)
   }
 
   #spawn({ file, args, env }: ProgramCommand, { stopSignal = 'SIGKILL', ...options }: ProgramOptions) {
@@ -129,6 +130,16 @@ export class Testbed {
 
 export interface ProgramOptions extends Pick<SpawnOptions, 'cwd' | 'uid' | 'gid'> {
   readonly stopSignal?: NodeJS.Signals
+}
+
+/** A process that is ending can still add a file. The retries of `rmSync` would not list the directory again. */
+function removeDirectory(directory: string, retries = 5): void {
+  try {
+    rmSync(directory, { recursive: true, force: true })
+  } catch (error) {
+    if (retries === 0) throw error
+    removeDirectory(directory, retries - 1)
+  }
 }
 
 /** Without the variables that would configure a store, or lead its client to another server or a proxy. */

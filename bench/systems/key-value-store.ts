@@ -76,8 +76,15 @@ export class KeyValueStore implements System {
   }
 
   async run(job: StoreJob, onBegin?: () => void): Promise<Sample> {
-    const sample = await this.#load.run({ ...job, pids: this.#servers?.pids ?? [], seed: ++this.#turns }, onBegin)
+    const sample = await this.#load.run({ ...job, pids: this.#runningPids(), seed: ++this.#turns }, onBegin)
+    // A turn that has lost a server does not count, unless losing one is its purpose.
+    if (job.operation !== 'gap') this.#runningPids()
     return { ...sample, figures: { ...sample.figures, warmUpMs: this.#warmUpMs.get(warmUpKeyOf(job)) ?? Number.NaN } }
+  }
+
+  /** @throws if a server has ended */
+  #runningPids(): readonly number[] {
+    return this.#servers?.pids ?? []
   }
 }
 

@@ -180,11 +180,13 @@ t.test('a change that does not reach a watcher ends the run, unless it asks only
     await timers.setTimeout(50)
     yield { changes: [put(8), put(9), put(12)] }
   }
-  const measureWatchers = async (latest: boolean) => {
+  const measureWatchers = async (latest: boolean, turn = plan) => {
     const group = new WatcherGroup()
     await group.begin([{ watch } as unknown as Store<Uint8Array>], 2, latest)
-    return await group.measure(plan)
+    return await group.measure(turn)
   }
   t.equal((await measureWatchers(true)).perSecond, 30)
+  const late = await measureWatchers(true, { ...plan, leadInMs: 60 })
+  t.ok(Number.isNaN(late.p50Ms), 'without a change, the delay is unknown')
   await t.rejects(measureWatchers(false), /version 12 after 9/)
 })

@@ -67,14 +67,17 @@ export function createNativeLoad(cluster: PeerCluster): Load {
 }
 
 function sampleOf(printed: v.InferOutput<typeof Printed>, { operation, watchers }: LoadJob): Sample {
-  const { ops, secs, p50_ms: p50Ms, p99_ms: p99Ms, p999_ms: p999Ms } = printed
+  const { ops, secs } = printed
+  // A generator prints a time of 0 if it has not seen a single call end.
+  const known = (ms: number): number => ms || Number.NaN
+  const [p50Ms, p99Ms, p999Ms] = [known(printed.p50_ms), known(printed.p99_ms), known(printed.p999_ms)]
   const clientSeconds = printed.client_user_s + printed.client_sys_s
   const figures = {
     opsPerSecond: ops / secs,
     p50Ms,
     p99Ms,
     p999Ms,
-    maxMs: printed.max_ms,
+    maxMs: known(printed.max_ms),
     inFlightMax: printed.in_flight_max || Number.NaN,
     serverCpuUsPerOp: (1e6 * (printed.cpu_user_s + printed.cpu_sys_s)) / ops,
     clientCpuUsPerOp: (1e6 * clientSeconds) / ops,
@@ -83,8 +86,8 @@ function sampleOf(printed: v.InferOutput<typeof Printed>, { operation, watchers 
     ...(operation === 'gap' && { pauseMs: printed.gap_ms }),
     ...(watchers !== undefined && {
       writesPerSecond: printed.writes_per_s,
-      deliveryP50Ms: printed.delivery_p50_ms,
-      deliveryP99Ms: printed.delivery_p99_ms,
+      deliveryP50Ms: known(printed.delivery_p50_ms),
+      deliveryP99Ms: known(printed.delivery_p99_ms),
       missing: printed.missing
     })
   }

@@ -54,7 +54,9 @@ export class WatcherGroup {
     // Changes that are still on their way would disturb the next turn.
     for (let seen = -1; seen !== this.#deliveries; await sleep(quietMs)) seen = this.#deliveries
     if (this.#failure !== null) throw this.#failure
-    return { perSecond, cores, p50Ms: this.#delays.percentile(50) / 1e6, p99Ms: this.#delays.percentile(99) / 1e6 }
+    const delayMs = (percentile: number): number =>
+      this.#delays.count === 0 ? Number.NaN : this.#delays.percentile(percentile) / 1e6
+    return { perSecond, cores, p50Ms: delayMs(50), p99Ms: delayMs(99) }
   }
 
   async #watch(
