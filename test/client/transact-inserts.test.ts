@@ -42,6 +42,21 @@ collectionTest(t, 'any three calls with an insert act as in sequence, or write n
   }
 })
 
+collectionTest(t, 'the error has the entry that is in the way, as that of a plain put does', async (t, { db }) => {
+  const rows = db.sub('rows/', 'json')
+  await Promise.all([rows.put('taken', { n: 1 }), db.put('rows/broken', '{')])
+  const insert = (...keys: string[]) =>
+    errorOf(
+      db.transact(tx => {
+        for (const key of keys) tx.in(rows).put(key, { n: 2 }, ifAbsent)
+      })
+    )
+  t.strictSame((await insert('free', 'taken'))?.current, await rows.get('taken'))
+  t.match((await insert('twice', 'twice'))?.current, { key: 'twice', value: { n: 2 } })
+  const broken = await insert('broken')
+  t.strictSame([broken?.code, broken?.current, broken?.cause instanceof Error], ['CONDITION_FAILED', undefined, true])
+})
+
 collectionTest(t, 'of concurrent inserts, only those of the same key fail', async (t, { db, other }) => {
   const race = async (body: (tx: Transaction<string>) => unknown): Promise<string[]> => {
     const errors = await Promise.all(
