@@ -96,6 +96,30 @@ collectionTest(t, '`onDelete` sees earlier changes, and cannot leave an orphan',
   t.strictSame([seen, await keys()], [[{ parents: ['R'] }, 'edited'], 'note'])
 })
 
+collectionTest(t, 'a record that `onDelete` takes from its parent is not deleted', async (t, { db }) => {
+  const { nodes, add, remove, keys } = await treeOf(db)
+  await add(['a', 'b'], 'R')
+  const editAt = (moment: string, parents: string[] | null): DeleteWithOptions => ({
+    onDelete: (tx, { key }) => key === moment && tx.in(nodes).put('b', { parents, former: 'R' })
+  })
+  for (const options of [editAt('a', ['X']), editAt('b', null), editAt('b', [])])
+    await t.rejects(remove(options), { code: 'BAD_REQUEST', message: /changed the reference of 'n\/b'/ })
+  t.equal(await keys(), 'R,a,b')
+  t.equal((await remove(editAt('a', ['X', 'R']))).deleted, 3)
+})
+
+collectionTest(t, 'a reference that `onDelete` edits is compared as in the index', async (t, { db }) => {
+  const rows = createCollection(db, 'r/', 'json', {
+    indexes: { room: [{ field: 'room', ignoreCase: true, default: 'hall' }, { field: 'day', type: 'date' }, 'seat'] }
+  })
+  await Promise.all([rows.put('show', {}), rows.put('ticket', { room: 'Hall', day: '2030-01-07', seat: 1 })])
+  const where = { room: 'HALL', day: new Date('2030-01-07') }
+  const removeAfter = (day: string) =>
+    rows.deleteWith('show', [rows.by.room.matching(where, { onDelete: tx => tx.in(rows).put('ticket', { day }) })])
+  await t.rejects(removeAfter('2030-01-08'), /changed the reference/)
+  t.equal((await removeAfter('2030-01-07T01:00:00+01:00')).deleted, 2)
+})
+
 collectionTest(t, 'a late dependant is deleted too, but nothing of the next owner', async (t, { db, other }) => {
   const [own, rival] = [await treeOf(db), await treeOf(other)]
   let late: unknown

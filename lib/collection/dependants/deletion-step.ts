@@ -26,6 +26,8 @@ interface Dependants {
 interface FoundRecord {
   readonly rule: DeletionRule
   readonly key: Key
+  /** The root has none. */
+  readonly foundBy: Matching | undefined
   readonly dependants: readonly Dependants[]
 }
 
@@ -48,11 +50,11 @@ export class DeletionStep {
   }
 
   /** Lists the records with their dependants. Resolves with false if the step is full before that is done. */
-  async collect(rule: DeletionRule, records: readonly Entry<unknown>[]): Promise<boolean> {
+  async collect(rule: DeletionRule, records: readonly Entry<unknown>[], foundBy?: Matching): Promise<boolean> {
     for (let next = 0; next < records.length; ) {
       if (this.#room === 0) return false
       const batch = records.slice(next, (next += Math.min(readAhead.records, this.#room)))
-      for (const found of await Promise.all(batch.map(record => this.#readAhead(rule, record))))
+      for (const found of await Promise.all(batch.map(record => this.#readAhead(rule, record, foundBy))))
         if (!(await this.#collectRecord(found))) return false
     }
     return true
@@ -60,22 +62,28 @@ export class DeletionStep {
 
   /** Deletes the listed records, and resolves with their number. */
   async apply(): Promise<number> {
-    for (const { rule, key } of this.#listed.values()) {
+    for (const [name, found] of this.#listed) {
+      const { rule, key, foundBy } = found
       const tx = rule.collection.joinTransaction(this.#attempt)
       // An earlier `onDelete` may have changed the record, or deleted it.
       const record = rule.onDelete && (await tx.get(key))
       if (record) await rule.onDelete(tx, record)
+      // A record with a new parent must not be deleted. It cannot stay either, because its dependants are gone.
+      const edited = this.#attempt.writes.byKey.get(name)?.value
+      if (edited && foundBy?.stillIncludes(edited) === false)
+        refuseInput(`\`onDelete\` has changed the reference of ${describe(found)}: do that before \`deleteWith\``)
       tx.delete(key)
     }
     await this.#refuseNewDependants()
     return this.#listed.size
   }
 
-  async #readAhead(rule: DeletionRule, record: Entry<unknown>): Promise<FoundRecord> {
+  async #readAhead(rule: DeletionRule, record: Entry<unknown>, foundBy: Matching | undefined): Promise<FoundRecord> {
     const key = record.keyBytes ?? record.key
     const matchings = rule.dependants ? parseDependants(rule.dependants(record)) : []
     const limit = Math.min(readAhead.dependants, this.#room)
-    return { rule, key, dependants: await Promise.all(matchings.map(matching => this.#read(matching, limit))) }
+    const dependants = await Promise.all(matchings.map(matching => this.#read(matching, limit)))
+    return { rule, key, foundBy, dependants }
   }
 
   async #read(matching: Matching, limit: number): Promise<Dependants> {
@@ -95,7 +103,7 @@ export class DeletionStep {
   }
 
   async #collectAll({ matching, limit, records }: Dependants, collected: number): Promise<boolean> {
-    if (!(await this.collect(matching.rule, records.slice(collected)))) return false
+    if (!(await this.collect(matching.rule, records.slice(collected), matching))) return false
     if (records.length < limit) return true
     if (this.#room === 0) return false
     // Records that another matching has listed take no room, so the limit at least doubles to get past them.

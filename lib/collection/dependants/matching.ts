@@ -5,11 +5,13 @@ import { checkFunction, rejectUnknownOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import type { Transaction, TransactionParticipant } from '../../client/txn/optimistic-txn.ts'
 import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
+import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
 import { describeIndex, parseWhere } from '../query/conditions.ts'
 import type { UniqueValues } from '../query/filter-types.ts'
 import { TransactionQueries } from '../query/index-transaction.ts'
 import { mayMatch, requiredScalars } from '../query/pending-filter.ts'
 import type { QueryTarget } from '../query/selection.ts'
+import { hasFirstValues, parseRecord } from '../records/field-values.ts'
 
 /** Options of `matching`. Like the function of a transaction, both can run several times for one record. */
 export interface MatchingOptions<V = unknown> {
@@ -34,6 +36,7 @@ export class Matching {
   readonly rule: DeletionRule
   readonly #target: QueryTarget
   readonly #where: UniqueValues
+  readonly #values: readonly FieldValue[]
   readonly #requiredScalars: readonly unknown[]
 
   /** @throws StrettoError BAD_REQUEST @internal */
@@ -59,6 +62,7 @@ export class Matching {
     this.rule = { collection, scope, dependants, onDelete }
     this.#target = target
     this.#where = { ...where }
+    this.#values = values
     this.#requiredScalars = requiredScalars(index, values)
   }
 
@@ -66,6 +70,11 @@ export class Matching {
   async read(attempt: TransactionAttempt, limit: number): Promise<Entry<unknown>[]> {
     attempt.checkClient(this.#target.scope.session)
     return await new TransactionQueries(attempt, this.#target).range({ where: this.#where, limit })
+  }
+
+  /** Whether a record that it has found still matches with this new value. @internal */
+  stillIncludes(value: Uint8Array): boolean {
+    return hasFirstValues(parseRecord(value), this.#values, this.#target.index)
   }
 
   /** Returns false only if a record with this value certainly does not match. @internal */

@@ -1,5 +1,6 @@
 // Reads the fields of an index in parsed JSON, by the rules of the nodes. Only nodes decide what an index contains. The
-// client uses this to warn of a record that it reads differently, and to prove that a write keeps its unique values.
+// client uses this to warn of a record that it reads differently, and to prove that a write keeps its unique values or
+// its reference to a parent.
 import { isBytes } from '../../base/bytes.ts'
 import { decodeText, json } from '../../client/encoding.ts'
 import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
@@ -60,7 +61,7 @@ export function meetsConditions(record: unknown, { conditions }: ParsedIndex): b
 /** Returns a text for each entry of the record that no other record may have. */
 export function uniqueValuesOf(record: unknown, index: ParsedIndex): string[] {
   if (!meetsConditions(record, index)) return []
-  const length = elementCount(record, index.fields.find(({ steps }) => steps.includes(null))?.steps ?? [])
+  const length = entryCount(record, index.fields)
   return Array.from({ length }, (_, element) => index.fields.map(field => indexedValue(record, field, element)))
     .filter(values => !values.includes(null))
     .map(values => JSON.stringify(values))
@@ -70,6 +71,19 @@ export function uniqueValuesOf(record: unknown, index: ParsedIndex): string[] {
 export function hasUniqueValues(stored: Uint8Array, values: readonly string[], index: ParsedIndex): boolean {
   const held = new Set(uniqueValuesOf(parseRecord(stored), index))
   return values.every(each => held.has(each))
+}
+
+/** Whether an entry of the record has these values in the first fields of the index. */
+export function hasFirstValues(record: unknown, values: readonly FieldValue[], { fields }: ParsedIndex): boolean {
+  const hasValues = (element: number): boolean =>
+    values.every(
+      (value, at) => comparable(plainValue(value), fields[at]!) === indexedValue(record, fields[at]!, element)
+    )
+  return Array.from({ length: entryCount(record, fields) }, (_, element) => element).some(hasValues)
+}
+
+function entryCount(record: unknown, fields: readonly NamedField[]): number {
+  return elementCount(record, fields.find(({ steps }) => steps.includes(null))?.steps ?? [])
 }
 
 /** Whether the nodes refuse the record once the index is declared, because a field of dates has another value. */
