@@ -263,6 +263,34 @@ void t.test('16 MiB are in flight and 1 GiB is queued, then calls are refused at
   await rig.settled(db.close())
 })
 
+void t.test('writes that have timed out no longer count as in flight', async t => {
+  const rig = new ClientHarness()
+  const db = await rig.readyClient()
+  rig.node('n1').intercept = frame => frame[4] === command
+  const value = 'v'.repeat(1_000_000)
+  for (let bytes = 0; bytes < 20_000_000; bytes += value.length) {
+    const outcomes = await rig.settled(Promise.allSettled([db.put('k', value, { timeout: 100 })]))
+    t.match(outcomes, [{ reason: { code: 'TIMED_OUT', fate: 'unknown' } }], 'the write was sent')
+  }
+  await rig.settled(db.close())
+})
+
+void t.test('batches that were refused and split no longer count as in flight', async t => {
+  const rig = new ClientHarness()
+  const db = await rig.readyClient()
+  let splitBytes = 0
+  rig.node('n1').intercept = (frame, link) => {
+    if (frame[4] !== command || countIn(frame) === 1) return false
+    splitBytes += frame.length
+    link.refuse(frame, { code: 'BAD_REQUEST' })
+    return true
+  }
+  const value = 'v'.repeat(60_000)
+  for (let round = 0; round < 300; round++) await rig.settled(Promise.all([db.put('a', '1'), db.put('b', value)]))
+  t.ok(splitBytes > 17_000_000, `${splitBytes} bytes are more than may be in flight`)
+  await rig.settled(db.close())
+})
+
 // Followers forward one request at a time: clients that moved to them once kept an overloaded cluster at a tenth of
 // its throughput.
 void t.test('an overloaded leader is not replaced by a follower, which would forward to it', async t => {

@@ -10,6 +10,7 @@ import { unary } from '../../lib/etcd/endpoint.ts'
 import { GrpcServer } from '../../lib/etcd/ports/grpc-server.ts'
 import { frameOf } from '../../lib/etcd/wire/grpc-frames.ts'
 import { nothing, putRequest } from '../../lib/etcd/wire/messages.ts'
+import { isAllFree } from '../helpers/node/free-memory.ts'
 
 t.test('many large requests at the same time on one connection are all answered, few of them at a time', async t => {
   let serving = 0
@@ -22,11 +23,12 @@ t.test('many large requests at the same time on one connection are all answered,
     if (!value.every(byte => byte === 7)) throw new Error('another value has arrived')
     return {}
   })
+  const memory = new RequestMemory(realEnv())
   const grpc = new GrpcServer(
     async () => endpoint,
     () => true,
     60_000,
-    new RequestMemory(realEnv())
+    memory
   )
   const server = createServer({ allowHalfOpen: true }, socket => grpc.accept(socket))
   server.listen(0, '127.0.0.1')
@@ -52,6 +54,10 @@ t.test('many large requests at the same time on one connection are all answered,
   const sizes = [65_500, 65_535, 65_600, 131_000, ...Array.from({ length: 150 }, () => 1_000_000)]
   t.same(new Set(await Promise.all(sizes.map(put))), new Set(['0']))
   t.ok(most > 4 && most <= 4 + 17, `${most} at a time`)
+  t.ok(isAllFree(memory))
+  value.fill(0)
+  t.not(await put(100_000), '0')
+  t.ok(isAllFree(memory), 'a request that has failed holds no memory either')
 })
 
 t.test('a request that never arrives does not keep others from being read', async t => {
@@ -69,6 +75,16 @@ t.test('a request that never arrives does not keep others from being read', asyn
   end()
   while (begun.length < 3) await setTimeout(50)
   t.same(begun, ['silent', 'next', 'last'])
+})
+
+t.test('a request that ends while it waits frees nothing of what others hold', async t => {
+  const memory = new RequestMemory(realEnv(), 1_000_000)
+  const end = memory.reserve(1_000_000, () => {})
+  const cancel = memory.reserve(1_000_000, () => t.fail('it is read although the memory is full'))
+  cancel()
+  t.notOk(isAllFree(memory))
+  end()
+  t.ok(isAllFree(memory))
 })
 
 t.test('a node that may take little memory reads fewer large requests at a time', t => {
