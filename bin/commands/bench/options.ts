@@ -11,8 +11,8 @@ export interface BenchOptions
   extends TlsOptions,
     LoginOptions,
     Texts<'workloads' | 'grow' | 'calls' | 'peer' | 'control' | 'endpoints' | 'html'>,
-    Texts<'rounds' | 'duration' | 'inFlight' | 'rate' | 'connections' | 'kills'>,
-    Required<Texts<'delay' | 'keys' | 'valueSize' | 'watchers' | 'warmUp' | 'records' | 'fillMax'>> {
+    Texts<'rounds' | 'duration' | 'inFlight' | 'rate' | 'connections' | 'kills' | 'delay' | 'warmUp' | 'records'>,
+    Required<Texts<'keys' | 'valueSize' | 'watchers' | 'fillMax'>> {
   readonly quick?: boolean
   readonly list?: boolean
   readonly latest?: boolean
@@ -31,35 +31,44 @@ export function addBenchOptions(command: Command): void {
     .option('--workloads <list>', `the workloads to run (default: ${usualWorkloads.join(', ')})`)
     .option('--list', 'list the workloads, with their peers and calls')
     .option('--grow <list>', `run the workloads that measure how cost grows with: ${growthNames.join(', ')}`)
-    .option('--calls <list>', 'measure only these calls of the workloads that have several')
+    .option(
+      '--calls <list>',
+      `measure only these calls of workloads that have several; otherwise all run, as in quiet (default: ${workloads['quiet']!.calls!.join()})`
+    )
     .option('--peer <list>', `also measure these stores, which take turns with stretto: ${peerNames.join(', ')}`)
     .option('--control <directory>', 'also measure the build of stretto in this directory')
     .option(
       '--endpoints <list>',
       'measure this running cluster: host:port,...; writes temporary keys under bench/, which displaces the history (default: start a new one of three nodes)'
     )
-    .option('--rounds <number>', 'how often each system is measured for a result (default: 3 or 5, by workload)')
+    .option(
+      '--rounds <number>',
+      'how often each system is measured for a result; --quick and the slower workloads take 3 (default: 5)'
+    )
     .option(
       '--duration <duration>',
-      'measured time of a round; without --rounds, the key-value workloads divide it into up to 5 rounds (default: 2s or 4s for a round, by workload)'
+      'measured time of a key-value result, which is divided into up to 5 rounds; ' +
+        'with --rounds, and in the other workloads, which take 2s or 4s, the time of each round (default: 10s)'
     )
-    .option('--in-flight <list>', 'numbers of callers, each of which waits for its answer (default: by workload)')
+    .option(
+      '--in-flight <list>',
+      'numbers of callers, each of which waits for its answer; some workloads choose their own (default: 1,16,64,256,1000)'
+    )
     .option('--rate <number>', 'open loop: begin this many calls a second, whether or not earlier ones have ended')
     .option('--connections <list>', 'numbers of connections (default: 1,16)')
-    .option('--delay <duration>', 'delay in each direction between zones, in whole milliseconds', '0ms')
+    .option('--delay <duration>', 'delay in each direction between zones, in whole milliseconds (default: none)')
     .option('--keys <number>', 'number of keys', '10000')
     .option('--value-size <size>', 'size of each value, except in YCSB', '256B')
     .option('--full-log', 'first write until the log is at its limit, as in a cluster that has run for long')
     .option('--watchers <number>', 'number of watchers in the workload watch', '100')
     .option('--latest', 'deliver only the latest pending change to each watcher')
-    .option('--kills <number>', 'number of rounds in the workloads gap and restart (default: --rounds, or 5)')
+    .option('--kills <number>', 'number of rounds in the workloads gap and restart (default: as --rounds)')
     .option('--no-thread', 'run each embedded node in the thread of its application')
     .option(
       '--warm-up <number>',
-      'in the workload quiet, the calls of each kind that each instance makes first',
-      '1500'
+      'in the workload quiet, the calls of each kind that each instance makes first (default: 1500)'
     )
-    .option('--records <number>', 'number of records in the workload at-size', '100000')
+    .option('--records <number>', 'number of records in the workload at-size (default: 100000)')
     .option('--fill-max <duration>', 'with --grow: skip data sets that would take longer to fill', '5m')
     .option('--details', 'also show all other figures, and two baselines without consensus')
     .option('--json', 'print one JSON object with all figures, and write the text to stderr')
