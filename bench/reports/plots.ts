@@ -74,10 +74,10 @@ function linesOf(rows: readonly Result[], x: string, y: string, suffix = ''): Li
 
 function latencyPlot(name: string, rows: readonly Result[]): Plot {
   const callers = rows.map(({ parameters }) => parameters['inFlight']).join(', ')
-  const tails = linesOf(rows, callRate.name, 'p99Ms', ' p99').map(line => ({ ...line, isDashed: true }))
+  const tails = linesOf(rows, callRate.name, 'p99Ms', ' p99 (dashed)').map(line => ({ ...line, isDashed: true }))
   return {
     title: `${name}: latency against throughput`,
-    x: { label: `calls a second, with ${callers} callers`, isLogarithmic: true },
+    x: { label: `calls a second, with ${callers} callers` },
     y: latencyAxis,
     lines: [...linesOf(rows, callRate.name, 'p50Ms', ' median'), ...tails]
   }

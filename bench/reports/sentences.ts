@@ -61,10 +61,10 @@ export function conditionText({ processes, metrics, systems: [own] }: Result): s
   return `${state}, ${countText(own!.figures[metrics[0].name]?.rounds.length ?? 0, 'round')}`
 }
 
-/** Names the better system first, so that every ratio is at least 1. */
+/** Names the better system first, unless a ratio of 0 would have no inverse. */
 export function ratioText(against: string, ratio: Spread, { kind }: Metric): string {
   const unit = `times as ${kind === 'cost' ? 'efficient' : 'fast'} as`
-  if (ratio.median >= 1) return `stretto is ${spreadText(ratio, `${unit} ${against}`)}`
+  if (ratio.median >= 1 || ratio.min === 0) return `stretto is ${spreadText(ratio, `${unit} ${against}`)}`
   return `${against} is ${spreadText(spreadOf(ratio.rounds.map(each => 1 / each)), `${unit} stretto`)}`
 }
 

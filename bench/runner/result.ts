@@ -19,7 +19,7 @@ export interface SystemResult extends Required<Omit<Sample, 'figures'>> {
 
 export interface Comparison {
   readonly against: string
-  /** How many times as good stretto was in each round. Null if a figure was 0 or unknown. */
+  /** How many times as good stretto was in each round. Null if a divisor was 0 or a figure unknown. */
   readonly ratio: Spread | null
   readonly verdict: Verdict
 }
@@ -56,15 +56,19 @@ const studentFactors = [12.71, 4.3, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26]
 /** Two processes of one build can differ by this factor as long as they live, which their rounds do not show. */
 const equalWithin = 1.05
 
-/** A difference counts if the confidence interval of the ratio lies wholly beyond `equalWithin`. */
+/** One extreme round widens the interval, although it makes a difference that all rounds show no less certain. */
+const clear = { rounds: 3, factor: 1.3 }
+
+/** A difference counts if the confidence interval lies wholly beyond `equalWithin`, or it is clear in every round. */
 export function verdictOf(ratios: readonly number[]): Verdict {
   const { length } = ratios
   if (length < 2) return 'unknown'
-  // Logarithms treat "twice as fast" and "half as fast" alike. Rounding can have made a tiny ratio 0.
+  // Logarithms treat "twice as fast" and "half as fast" alike. A round without any success has the ratio 0.
   const logarithms = ratios.map(ratio => Math.log(Math.max(ratio, 0.001)))
   const mean = logarithms.reduce((sum, each) => sum + each) / length
   const variance = logarithms.reduce((sum, each) => sum + (each - mean) ** 2, 0) / (length - 1)
   const margin = (studentFactors[length - 2] ?? studentFactors.at(-1)!) * Math.sqrt(variance / length)
-  if (Math.abs(mean) - margin <= Math.log(equalWithin)) return 'within-noise'
+  const isClear = length >= clear.rounds && logarithms.every(each => Math.sign(mean) * each >= Math.log(clear.factor))
+  if (!isClear && Math.abs(mean) - margin <= Math.log(equalWithin)) return 'within-noise'
   return mean > 0 ? 'better' : 'worse'
 }

@@ -15,9 +15,9 @@ export function spreadOf(figures: readonly number[]): Spread {
   return { median: quantileOf(rounds, 0.5), min: Math.min(...rounds), max: Math.max(...rounds), rounds }
 }
 
-/** Divides the figure of each round by the other one of the same round. Null unless all figures are above 0. */
+/** Divides the figure of each round by the other one of the same round. Null if that has no meaning. */
 export function ratioOf(own: Spread | undefined, other: Spread | undefined): Spread | null {
-  if (own === undefined || own.rounds.length !== other?.rounds.length || own.min <= 0 || other.min <= 0) return null
+  if (own === undefined || own.rounds.length !== other?.rounds.length || own.min < 0 || other.min <= 0) return null
   return spreadOf(own.rounds.map((figure, round) => figure / other.rounds[round]!))
 }
 

@@ -93,6 +93,14 @@ t.test('equal systems are rarely told apart, and one that is half as fast nearly
       each => each === verdict
     ).length / 1_000
   for (const rounds of [2, 3, 5, 30]) t.ok(shareOf('within-noise', rounds, 1) > 0.95, `${rounds} rounds`)
+  t.strictSame(
+    [
+      [0.5, 0.3, 0],
+      [0.9, 0.3, 0],
+      [0.5, 0]
+    ].map(verdictOf),
+    ['worse', 'within-noise', 'within-noise']
+  )
   t.ok(shareOf('worse', 5, 0.5) > 0.99 && shareOf('better', 5, 2) > 0.99)
   t.strictSame([[9], [1.04, 1.04], [1.06, 1.06], [0, 0]].map(verdictOf), ['unknown', 'within-noise', 'better', 'worse'])
 })
