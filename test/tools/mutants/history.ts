@@ -8,7 +8,7 @@ export const history: readonly Mutant[] = [
   {
     name: 'reads-a-range-one-revision-too-late',
     invariant: 'IK1',
-    also: [],
+    also: ['IL1: has not served a read of all keys at revision'],
     patches: [
       {
         file: 'lib/state/kv/history/recent-cursor.ts',
