@@ -5,7 +5,7 @@ import { Client } from '../../lib/client/kv-client.ts'
 import { type CallSpec, callArbitrary } from '../helpers/client/arbitrary-calls.ts'
 import { type EndpointFault, endpointIds, FaultyCluster } from '../helpers/client/faulty-endpoints.ts'
 import { Calls, type Trouble } from '../helpers/client/recorded-calls.ts'
-import { failureOf, inAnyOrder, stackOf } from '../helpers/time/any-order.ts'
+import { failureOf, inAnyOrder, schedulerOf, stackOf } from '../helpers/time/any-order.ts'
 import { Arrivals } from '../helpers/time/arbitrary-event-order.ts'
 import { reportCases } from '../tools/runner/property-cases.ts'
 
@@ -190,4 +190,13 @@ t.test('fates are true with responses, disconnects, refusals and timers in any o
   ]) {
     t.ok(runs < 100 || ends.has(how), `some came to ${how}`)
   }
+})
+
+t.test('a count is sent again after every node has refused it as overloaded, without shedding it', async t => {
+  const run = new Run(schedulerOf(1), 1, { forgets: false, swallows: false, refuses: false })
+  for (const id of endpointIds) run.cluster.disturb(id, 'refuse', 3)
+  run.calls.make(0, { kind: 'count', timeout: null, signal: false })
+  await run.arrivals.until(() => run.calls.waiting.size === 0, 30_000)
+  await run.finish()
+  t.strictSame([...run.calls.ends], [['ok', 1]])
 })

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
+import { shedReadText } from '../../lib/protocol/client.ts'
 import { indexQueryOp, readIndexQuery } from '../../lib/protocol/kv/indexes/query.ts'
 import { queryOp } from '../../lib/protocol/kv/queries.ts'
 import { type MsgpackValue, unpack } from '../../lib/protocol/msgpack.ts'
@@ -102,7 +103,7 @@ collectionTest(
   t,
   'a count that an overloaded node refuses is not sent again, and fails before its timeout',
   async (t, world) => {
-    const refusal = new StrettoError('OVERLOADED', 'more long reads arrive')
+    const refusal = new StrettoError('OVERLOADED', shedReadText)
     await world.db.put('a', '')
     const counts = Object.assign(holdCounts(world), { refusal })
     const start = world.sim.now
