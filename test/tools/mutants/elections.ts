@@ -52,7 +52,7 @@ export const elections: readonly Mutant[] = [
   {
     name: 'votes-twice-in-a-term',
     invariant: 'IP2',
-    also: ['IS1'],
+    also: ['IS1', 'IP1'],
     patches: [
       {
         file: 'lib/raft/election.ts',

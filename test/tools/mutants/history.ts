@@ -8,7 +8,7 @@ export const history: readonly Mutant[] = [
   {
     name: 'reads-a-range-one-revision-too-late',
     invariant: 'IK1',
-    also: ['IL1: has not served a read of all keys at revision'],
+    also: [],
     patches: [
       {
         file: 'lib/state/kv/history/recent-cursor.ts',
@@ -99,7 +99,7 @@ export const history: readonly Mutant[] = [
   {
     name: 'preserves-values-one-revision-too-late',
     invariant: 'IK1',
-    also: [],
+    also: ['IL1'],
     patches: [
       {
         file: 'lib/state/kv/history/compaction.ts',
