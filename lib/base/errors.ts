@@ -100,6 +100,7 @@ const codesOfUnknownFate: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  */
 export type ErrorReason =
   | 'no-leader'
+  | 'read-shed'
   | 'bad-cursor'
   | 'bad-value'
   | 'not-unique'

@@ -2,7 +2,6 @@
 import t from 'tap'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
-import { shedReadText } from '../../lib/protocol/client.ts'
 import { indexQueryOp, readIndexQuery } from '../../lib/protocol/kv/indexes/query.ts'
 import { queryOp } from '../../lib/protocol/kv/queries.ts'
 import { type MsgpackValue, unpack } from '../../lib/protocol/msgpack.ts'
@@ -103,12 +102,12 @@ collectionTest(
   t,
   'a count that an overloaded node refuses is not sent again, and fails before its timeout',
   async (t, world) => {
-    const refusal = new StrettoError('OVERLOADED', shedReadText)
+    const refusal = new StrettoError('OVERLOADED', 'too many counts', { reason: 'read-shed' })
     await world.db.put('a', '')
     const counts = Object.assign(holdCounts(world), { refusal })
     const start = world.sim.now
     const error = await errorOf(world.db.count({ prefix: 'a', timeout: 5_000 }))
-    t.match(error, { code: 'TIMED_OUT', fate: 'not-applied', message: /more long reads arrive/ })
+    t.match(error, { code: 'TIMED_OUT', fate: 'not-applied', reason: 'read-shed', message: /too many counts/ })
     t.strictSame([counts.running, world.sim.now - start < 2_600], [1, true])
   }
 )

@@ -52,7 +52,7 @@ t.test('a plain page is never shed, because it shares its request with gets', as
 t.test('a rush of counts spares pages, other indexes, and callers with much more time', async t => {
   const { begin, waste } = newNode()
   waste(begin(count, 1_000), () => begin(count, 1_000))
-  t.match(begin(count, 1_000).ended(), { code: 'OVERLOADED' })
+  t.match(begin(count, 1_000).ended(), { code: 'OVERLOADED', reason: 'read-shed' })
   for (const read of [
     begin(extendedPage, 1_000),
     begin({ ...count, definition: bytes('other') }, 1_000),
