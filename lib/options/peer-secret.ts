@@ -78,7 +78,8 @@ export function refuseUnprovenPeers({ peerSecret, oldPeerSecret }: PeerSecrets, 
 export function makePeerSecret(file: string): void {
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
   try {
-    writeFileSync(file, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600, flag: 'wx' })
+    // A power failure could otherwise leave an empty file, which would prevent every later start.
+    writeFileSync(file, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600, flag: 'wx', flush: true })
   } catch (error) {
     if (systemErrorCode(error) !== 'EEXIST') throw error
   }

@@ -4,12 +4,14 @@ import { join } from 'node:path'
 import { DirectoryStore } from '../../../lib/backup/stores/directory-store.ts'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
+import { makePeerSecret } from '../../../lib/options/peer-secret.ts'
 import { Ballast } from '../../../lib/server/maintenance/ballast.ts'
 import { AtomicStateFile } from '../../../lib/storage/files/atomic-state-file.ts'
 import { convertState, removeOldState } from '../../../lib/storage/files/compat/convert-state.ts'
 
 const [state, directory] = process.argv.slice(2) as [string, string]
 const file = join(directory, 'machine')
+makePeerSecret(join(directory, 'peer-secret'))
 await new Ballast(realEnv(), directory, 1_000).fill()
 await convertState(state, { report: () => {} })
 await removeOldState(state)
