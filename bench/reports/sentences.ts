@@ -35,7 +35,9 @@ export function introductionOf({ machine, settings, workloads: names, remarks }:
 }
 
 export function systemText({ name, description }: SystemResult): string {
-  return `This measures ${description}${description.toLowerCase().startsWith(name) ? '' : `, under the name ${name}`}.`
+  return description.toLowerCase().startsWith(name)
+    ? `This measures ${description}.`
+    : `The rows named ${name} measure ${description}.`
 }
 
 /** For example `1,200 calls/s (1,100 to 1,250)`. */
@@ -64,6 +66,8 @@ export function conditionText({ processes, metrics, systems: [own] }: Result): s
 /** Names the better system first, unless a ratio of 0 would have no inverse. */
 export function ratioText(against: string, ratio: Spread, { kind }: Metric): string {
   const unit = `times as ${kind === 'cost' ? 'efficient' : 'fast'} as`
+  if (numberText(Math.max(ratio.median, 1 / ratio.median)) === '1')
+    return `stretto is ${spreadText(ratio, `${unit} ${against}`).replace('1 times ', '')}`
   if (ratio.median >= 1 || ratio.min === 0) return `stretto is ${spreadText(ratio, `${unit} ${against}`)}`
   return `${against} is ${spreadText(spreadOf(ratio.rounds.map(each => 1 / each)), `${unit} stretto`)}`
 }

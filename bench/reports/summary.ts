@@ -64,9 +64,10 @@ function comparisonTexts(results: readonly Result[]): string[] {
     const counts = (Object.keys(texts) as Verdict[]).flatMap(verdict =>
       having(verdict).length === 0 ? [] : `${texts[verdict]} in ${having(verdict).length}`
     )
+    const tally = `${new Intl.ListFormat('en-GB').format(counts)} of ${countText(rows.length, 'result')}`
     const extremes = [having('better').at(-1), having('worse')[0]].filter(row => row !== undefined)
     return [
-      `Beside ${name}, stretto is ${new Intl.ListFormat('en-GB').format(counts)} of ${countText(rows.length, 'result')}.`,
+      `Beside ${name}, stretto is ${rows.length === 1 ? texts[rows[0]!.verdict] : tally}.`,
       ...extremes.map(
         ({ result, ratio }) => `In ${result.workload} (${result.title}), ${ratioText(name, ratio!, result.metrics[0])}.`
       )
