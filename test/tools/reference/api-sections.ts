@@ -17,8 +17,8 @@ import {
 
 /** The names of the parameters that hold options. */
 export const optionParameters = ['options', 'query']
-/** Its members say which records a query is about, so they come first and in full, although calls share them. */
-const leadingType = 'IndexFilter'
+/** Their members say what a query is about, so they come first and in full, although calls share them. */
+const leadingTypes = ['IndexFilter', 'GroupByOptions', 'GroupOptions']
 /** Nearly every call names these types, so the first page introduces them instead of a link in each section. */
 const basicTypes = ['Key', 'Duration']
 /** A call with more options than this only links to them if earlier calls of its page have explained them all. */
@@ -98,7 +98,9 @@ export class ApiSections {
     const at = parameters.findIndex(each => optionParameters.includes(parameterName(each)))
     if (at < 0) return ''
     const options = this.#api.optionsOf(signature.getParameters()[at]!, parameters[at]!.type!)
-    const leading = options.filter(option => this.#index.ownerOf(option)?.title === leadingType)
+    const leading = leadingTypes.flatMap(title =>
+      options.filter(option => this.#index.ownerOf(option)?.title === title)
+    )
     const own = options.filter(option => this.#index.ownerOf(option) === undefined)
     const earlierCall = (option: TypeSymbol): Heading | undefined => this.#explainingCalls.get(declarationOf(option))
     const isRepeated = own.length > repeatedOptionsMax && own.every(each => earlierCall(each)?.page === heading.page)
