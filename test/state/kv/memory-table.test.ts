@@ -71,21 +71,27 @@ void t.test('a full cache admits few large values, but soon that of a key which 
   }
 })
 
-void t.test('cached values of any size are intact, and need no more memory than they count for', async () => {
-  const lengths = fc.array(fc.oneof(fc.nat(40), fc.nat(2_000), fc.nat(20_000)), { maxLength: 400 })
-  fc.assert(
-    fc.property(lengths, lengths => {
-      const cache = new RowCache(400_000)
-      const kept = lengths.map((length, at) => versionOf(`k${at}`, at, String(at % 10).repeat(length)))
-      for (const version of kept) cache.put(version)
-      const held = kept.filter(version => cache.get(version.key) === version)
-      const rooms = new Set(held.map(({ bytes }) => bytes))
-      const room = [...rooms].reduce((sum, { length }) => sum + length, 0)
-      const isWhole = held.every(version => text(version.value) === (version.key.at(-1) ?? '').repeat(version.length))
-      return isWhole && room <= cache.bytes + 2 * 6_250 + 20_000
-    })
-  )
-})
+void t.test(
+  'cached values of any size are intact, and need at most a quarter more memory than they count for',
+  async () => {
+    const alternating = Array.from({ length: 100 }, (_, at) => (at % 2 === 0 ? 1 : 6_000))
+    const lengths = fc.array(fc.oneof(fc.nat(40), fc.nat(2_000), fc.nat(20_000)), { maxLength: 400, size: 'max' })
+    fc.assert(
+      fc.property(lengths, lengths => {
+        const cache = new RowCache(400_000)
+        const kept = lengths.map((length, at) => versionOf(`k${at}`, at, String(at % 10).repeat(length)))
+        for (const version of kept) cache.put(version)
+        const held = kept.filter(version => cache.get(version.key) === version)
+        const rooms = new Set(held.map(({ bytes }) => bytes))
+        const room = [...rooms].reduce((sum, { length }) => sum + length, 0)
+        const isWhole = held.every(version => text(version.value) === (version.key.at(-1) ?? '').repeat(version.length))
+        // The newest segment, which is a 64th of the cache, may still be empty.
+        return isWhole && room <= 1.25 * cache.bytes + 400_000 / 64
+      }),
+      { examples: [[alternating]] }
+    )
+  }
+)
 
 void t.test('keys that are overwritten repeatedly keep few blocks in memory', async t => {
   const table = new StateTable(closed, 1_000_000)
