@@ -1,5 +1,5 @@
-// Generates load beyond the capacity of a cluster, and measures the outcome and latency of each call.
-import { createHistogram, performance } from 'node:perf_hooks'
+// Generates load beyond the capacity of a cluster, and measures the outcome of each call.
+import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
@@ -23,24 +23,19 @@ export interface OverloadJob {
   readonly seed: number
 }
 
-/** Results of the calls made in the measured time, except `answeredPerSecond`. Latencies in milliseconds. */
+/** Results of the calls made in the measured time, except `answeredPerSecond`. */
 export interface OverloadResult {
   /** Rate of calls to the client. */
   readonly offeredPerSecond: number
   /** Rate of responses in the measured time, also to earlier calls. */
   readonly answeredPerSecond: number
-  readonly p50Ms: number
-  readonly p99Ms: number
-  readonly maxMs: number
   readonly refused: number
   /** Rejected calls with `retryAfterMs`. */
   readonly refusedWithHint: number
-  readonly refusedMaxMs: number
   /** Calls rejected after their timeout. */
   readonly refusedLate: number
   /** Calls with other errors, by code and fate. */
   readonly failed: Readonly<Record<string, number>>
-  readonly loadRssMiB: number
 }
 
 export async function runOverload(job: OverloadJob): Promise<OverloadResult> {
@@ -111,7 +106,7 @@ class Calls {
     return this.#call(db).then(
       () => {
         tally.settled()
-        tally.answered(begun, counts)
+        tally.answered()
       },
       (error: unknown) => {
         tally.settled()
@@ -138,7 +133,6 @@ class Tally {
   #open = 0
   #settled: (() => void) | null = null
   readonly #timeoutMs: number
-  readonly #latencies = createHistogram({ figures: 3 })
   readonly #failed: Record<string, number> = {}
   #measuring = false
   #begunAt = 0
@@ -147,7 +141,6 @@ class Tally {
   #answered = 0
   #refused = 0
   #refusedWithHint = 0
-  #refusedMaxMs = 0
   #refusedLate = 0
 
   constructor(timeoutMs: number) {
@@ -189,10 +182,8 @@ class Tally {
     return this.#measuring
   }
 
-  /** `counts`: the call was made in the measured time. */
-  answered(begun: number, counts: boolean): void {
+  answered(): void {
     if (this.#measuring) this.#answered++
-    if (counts) this.#latencies.record(Math.max(1, Math.round((performance.now() - begun) * 1e3)))
   }
 
   rejected(begun: number, error: unknown): void {
@@ -205,27 +196,19 @@ class Tally {
     const ms = performance.now() - begun
     this.#refused++
     if (error.retryAfterMs !== undefined) this.#refusedWithHint++
-    this.#refusedMaxMs = Math.max(this.#refusedMaxMs, ms)
     // Timeouts may be late by one tick of the client's timer wheel.
     if (ms > this.#timeoutMs + 100) this.#refusedLate++
   }
 
   result(): OverloadResult {
     const seconds = (this.#endedAt - this.#begunAt) / 1_000
-    const percentile = (share: number): number =>
-      this.#latencies.count === 0 ? 0 : this.#latencies.percentile(share) / 1e3
     return {
       offeredPerSecond: Math.round(this.#offered / seconds),
       answeredPerSecond: Math.round(this.#answered / seconds),
-      p50Ms: percentile(50),
-      p99Ms: percentile(99),
-      maxMs: this.#latencies.count === 0 ? 0 : this.#latencies.max / 1e3,
       refused: this.#refused,
       refusedWithHint: this.#refusedWithHint,
-      refusedMaxMs: Math.round(this.#refusedMaxMs),
       refusedLate: this.#refusedLate,
-      failed: this.#failed,
-      loadRssMiB: Math.round(process.memoryUsage.rss() / 1_048_576)
+      failed: this.#failed
     }
   }
 }

@@ -1,4 +1,4 @@
-// Measures behaviour under overload: peak throughput, latency at 70 % of it, the overload, and the recovery.
+// Finds the peak throughput of a cluster, offers it a multiple of that, and then lets it recover.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { anonymousBytesOf } from '../../../bench/runner/host.ts'
 import type { OverloadJob, OverloadResult } from './overload-load.ts'
@@ -21,16 +21,12 @@ export interface OverloadScenario {
   readonly getsOfHundred: number
   /** Number of callers in the closed loop that finds the peak. */
   readonly callers: number
-  /** Duration of each phase, milliseconds: normal load, overload and recovery. */
+  /** Duration of each phase, milliseconds: peak, overload and recovery. */
   readonly spanMs: number
   readonly seed: number
 }
 
 export interface Outcome {
-  /** Peak throughput before and after the overload: on a shared machine it varies. */
-  readonly peaksPerSecond: readonly [number, number]
-  /** Normal load: 70 % of the peak before the overload. */
-  readonly calm: OverloadResult
   readonly overload: OverloadResult
   /** Recovery: half of the peak, two seconds after the overload. */
   readonly after: OverloadResult
@@ -39,17 +35,12 @@ export interface Outcome {
   readonly elections: number
   /** Highest memory use of each node before and during the overload, MiB. */
   readonly nodeMiB: { readonly before: readonly number[]; readonly during: readonly number[] }
-  /** Goodput during the overload, relative to the lower and to the higher peak. */
-  readonly goodput: readonly [number, number]
-  /** The p99 latency during the overload, relative to that under normal load. */
-  readonly p99Ratio: number
 }
 
 const keys = 10_000
 const timeoutMs = 4_000
 /** Delay before the overload is measured: the client needs time to learn the capacity of the cluster. */
 const overloadWarmUpMs = 2_500
-const calmShare = 0.7
 
 /** Runs before all measurements and CPU limits, so that the code of the nodes is compiled. */
 export async function warmUp(cluster: OverloadTarget, load: OverloadProcess, setup: OverloadScenario): Promise<void> {
@@ -63,11 +54,11 @@ export async function overloadThroughClient(
   setup: OverloadScenario,
   times: number
 ): Promise<Outcome> {
-  const quiet = await measureBaseline(cluster, load, setup)
+  const peakPerSecond = await measurePeak(cluster, load, setup)
   const watch = new NodeMonitor(cluster)
-  const pace = { perSecond: times * quiet.bestPerSecond }
+  const pace = { perSecond: times * peakPerSecond }
   const overload = await load.run({ ...jobOf(cluster, setup, pace), warmUpMs: overloadWarmUpMs })
-  return conclude({ cluster, load, setup, watch, quiet, overload, raw: null })
+  return conclude({ cluster, load, setup, watch, peakPerSecond, overload, raw: null })
 }
 
 /**
@@ -81,12 +72,12 @@ export async function overloadThroughSocket(
 ): Promise<Outcome> {
   const { ours, raw: other } = loads
   const { spanMs, seed } = setup
-  const quiet = await measureBaseline(cluster, ours, setup)
+  const peakPerSecond = await measurePeak(cluster, ours, setup)
   const watch = new NodeMonitor(cluster)
   const rawJob = {
     address: await cluster.leader(),
     connections: 1,
-    perSecond: times * quiet.bestPerSecond,
+    perSecond: times * peakPerSecond,
     valueBytes: setup.valueBytes[0]!,
     warmUpMs: overloadWarmUpMs,
     durationMs: spanMs,
@@ -94,29 +85,18 @@ export async function overloadThroughSocket(
   }
   const [raw, overload] = await Promise.all([
     other.runUnthrottled(rawJob),
-    ours.run({ ...jobOf(cluster, setup, { perSecond: quiet.bestPerSecond / 5 }), warmUpMs: overloadWarmUpMs })
+    ours.run({ ...jobOf(cluster, setup, { perSecond: peakPerSecond / 5 }), warmUpMs: overloadWarmUpMs })
   ])
-  return conclude({ cluster, load: ours, setup, watch, quiet, overload, raw })
+  return conclude({ cluster, load: ours, setup, watch, peakPerSecond, overload, raw })
 }
 
-interface Baseline {
-  readonly bestPerSecond: number
-  readonly calm: OverloadResult
-}
-
-/** Measures the peak, as the best of two closed loops, and the normal load. */
-async function measureBaseline(
-  cluster: OverloadTarget,
-  load: OverloadProcess,
-  setup: OverloadScenario
-): Promise<Baseline> {
+/** Returns the calls a second of the better of two closed loops. */
+async function measurePeak(cluster: OverloadTarget, load: OverloadProcess, setup: OverloadScenario): Promise<number> {
   const { callers } = setup
   const closed = async (inFlight: number): Promise<number> => {
     return (await load.run(jobOf(cluster, setup, { inFlight }))).answeredPerSecond
   }
-  const bestPerSecond = Math.max(await closed(callers / 2), await closed(callers))
-  const calm = await load.run(jobOf(cluster, setup, { perSecond: calmShare * bestPerSecond }))
-  return { bestPerSecond, calm }
+  return Math.max(await closed(callers / 2), await closed(callers))
 }
 
 interface Course {
@@ -124,31 +104,17 @@ interface Course {
   readonly load: OverloadProcess
   readonly setup: OverloadScenario
   readonly watch: NodeMonitor
-  readonly quiet: Baseline
+  readonly peakPerSecond: number
   readonly overload: OverloadResult
   readonly raw: UnthrottledResult | null
 }
 
 async function conclude(course: Course): Promise<Outcome> {
-  const { cluster, load, setup, watch, quiet, overload, raw } = course
-  const { bestPerSecond, calm } = quiet
+  const { cluster, load, setup, watch, peakPerSecond, overload, raw } = course
   await sleep(2_000)
-  const after = await load.run({ ...jobOf(cluster, setup, { perSecond: bestPerSecond / 2 }), warmUpMs: 0 })
-  const again = await load.run(jobOf(cluster, setup, { inFlight: setup.callers }))
-  const peaks = [bestPerSecond, again.answeredPerSecond] as const
+  const after = await load.run({ ...jobOf(cluster, setup, { perSecond: peakPerSecond / 2 }), warmUpMs: 0 })
   const { elections, before, during } = watch.end()
-  const good = overload.answeredPerSecond + (raw?.answeredPerSecond ?? 0)
-  return {
-    peaksPerSecond: peaks,
-    calm,
-    overload,
-    after,
-    raw,
-    elections,
-    nodeMiB: { before, during },
-    goodput: [rounded(good / Math.min(...peaks)), rounded(good / Math.max(...peaks))],
-    p99Ratio: rounded(overload.p99Ms / calm.p99Ms)
-  }
+  return { overload, after, raw, elections, nodeMiB: { before, during } }
 }
 
 function jobOf({ endpoints }: OverloadTarget, setup: OverloadScenario, pace: OverloadJob['pace']): OverloadJob {
@@ -187,8 +153,4 @@ class NodeMonitor {
 
 function anonymousMiB(pid: number): number {
   return Math.round(anonymousBytesOf(pid) / 1_048_576)
-}
-
-function rounded(value: number): number {
-  return Math.round(value * 100) / 100
 }
