@@ -6,7 +6,7 @@ import { ShardedMap } from '../../lib/base/sharded-map.ts'
 t.test('it has the entries of a map, whatever is set and deleted', async t => {
   const key = fc.oneof(fc.string({ maxLength: 2 }), fc.string({ minLength: 20, maxLength: 40 }))
   fc.assert(
-    fc.property(fc.array(fc.tuple(key, fc.option(fc.nat())), { maxLength: 300 }), changes => {
+    fc.property(fc.array(fc.tuple(key, fc.option(fc.nat())), { maxLength: 300, size: 'max' }), changes => {
       const [map, sharded] = [new Map<string, number>(), new ShardedMap<number>()]
       for (const [key, value] of changes) {
         if (value === null) {

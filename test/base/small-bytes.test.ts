@@ -11,7 +11,7 @@ t.test('small byte arrays never overlap', async () => {
     fc.record({ kind: fc.constant('text' as const), text: fc.string({ unit: 'grapheme', maxLength: 100 }) })
   )
   fc.assert(
-    fc.property(fc.array(making, { maxLength: 60 }), all => {
+    fc.property(fc.array(making, { maxLength: 60, size: 'max' }), all => {
       const made = all.map(each => {
         if (each.kind === 'copy') return { bytes: copyPooled(each.bytes), wanted: Buffer.from(each.bytes) }
         if (each.kind === 'text') return { bytes: encodeText(each.text), wanted: Buffer.from(each.text) }

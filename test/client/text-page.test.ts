@@ -26,7 +26,7 @@ t.test('both readers give the same entries for keys of any bytes', async t => {
   for (const prefix of ['', 'a/', 'é']) {
     const namespace = new Namespace(Buffer.from(prefix), codecOf('bytes'))
     fc.assert(
-      fc.property(fc.array(key, { maxLength: 30 }), keys => {
+      fc.property(fc.array(key, { maxLength: 30, size: 'max' }), keys => {
         const page = pageOf(keys.map(key => Buffer.concat([namespace.prefix, key])))
         const [found, expected] = [readTextPage(page), readPageContent(page)]
         t.equal(found.revision, expected.revision)

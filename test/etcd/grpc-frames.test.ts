@@ -8,7 +8,7 @@ const message = new ProtobufMessage(() => ({ content: bytes(1) }))
 
 t.test('messages are the same in chunks of any size, taken early or late', async () => {
   const contents = fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 12 })
-  const steps = fc.array(fc.record({ length: fc.nat(50), takes: fc.nat(3) }), { maxLength: 40 })
+  const steps = fc.array(fc.record({ length: fc.nat(50), takes: fc.nat(3) }), { maxLength: 40, size: 'max' })
   fc.assert(
     fc.property(contents, steps, (sent, cuts) => {
       const stream = Buffer.concat(sent.map(content => frameOf(message, { content })))

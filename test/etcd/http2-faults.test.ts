@@ -367,7 +367,7 @@ const goodFrame = fc.oneof(
   fc.constantFrom(1, 3, 5, 7).map(id => encodeFrame(data, endStream, id, Buffer.alloc(0))),
   fc.constant(encodeFrame(ping, 0, 0, Buffer.alloc(8)))
 )
-const session = fc.array(fc.oneof({ weight: 4, arbitrary: goodFrame }, anyFrame), { maxLength: 30 })
+const session = fc.array(fc.oneof({ weight: 4, arbitrary: goodFrame }, anyFrame), { maxLength: 30, size: 'max' })
 
 t.test('no input causes an exception or a much larger answer, however it is split', async () => {
   await fc.assert(

@@ -89,7 +89,7 @@ t.test('concurrent requests and responses of all sizes arrive unchanged', async 
     parts: fc.array(size, { maxLength: 5 })
   })
   await fc.assert(
-    fc.asyncProperty(fc.array(request, { minLength: 1, maxLength: 20 }), async requests => {
+    fc.asyncProperty(fc.array(request, { minLength: 1, maxLength: 20, size: 'max' }), async requests => {
       const answers = await Promise.all(
         requests.map(({ headers, parts }, at) => {
           const stream = session.request({ ':method': 'POST', ':path': `/${at}`, ...headers })

@@ -39,7 +39,7 @@ const { value } = fc.letrec<{ value: MsgpackValue }>(tie => ({
     fc.boolean(),
     fc.constant(null),
     bytes,
-    fc.array(tie('value'), { maxLength: 20 })
+    fc.array(tie('value'), { maxLength: 20, size: 'max' })
   )
 }))
 

@@ -19,7 +19,7 @@ const entry: fc.Arbitrary<StoredEntry> = fc.record({
 
 void t.test('a page gives the entries that were packed', async t => {
   fc.assert(
-    fc.property(count, fc.array(entry, { maxLength: 20 }), (revision, entries) => {
+    fc.property(count, fc.array(entry, { maxLength: 20, size: 'max' }), (revision, entries) => {
       const page = pack([revision, ...entries.map(packEntry)])
       const [, ...packed] = unpack(page) as readonly MsgpackValue[]
       const found = readPageContent(page)

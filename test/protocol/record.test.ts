@@ -104,7 +104,7 @@ const origin = { term: 0, index: 0, chain: 12_345 }
 t.test('a block contains its proposals with term, index and time', async t => {
   fc.assert(
     fc.property(
-      fc.array(fc.uint8Array({ maxLength: 100 }), { minLength: 1, maxLength: 20 }),
+      fc.array(fc.uint8Array({ maxLength: 100 }), { minLength: 1, maxLength: 20, size: 'max' }),
       fc.integer({ min: 1, max: 2 ** 32 - 1 }),
       fc.nat(2 ** 40),
       (bodies, term, time) => {

@@ -169,11 +169,15 @@ function same(found: unknown, expected: unknown, about: string): void {
 }
 
 t.test('the view shows what opens after a power failure that loses all unsynced writes', async t => {
-  const property = fc.property(fc.nat(), fc.array(step, { minLength: 1, maxLength: 25 }), (seed, steps) => {
-    const story = new Story(seed)
-    for (const each of steps) story.take(each)
-    story.lose()
-  })
+  const property = fc.property(
+    fc.nat(),
+    fc.array(step, { minLength: 1, maxLength: 25, size: 'max' }),
+    (seed, steps) => {
+      const story = new Story(seed)
+      for (const each of steps) story.take(each)
+      story.lose()
+    }
+  )
   fc.assert(property, { numRuns: runs })
   t.pass(`${runs} stories`)
 })

@@ -277,7 +277,7 @@ t.test('batches and iterators behave like those of LevelDB', async t => {
 t.test('iterators return the same entries as a sorted array', async t => {
   const names = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'ÿ'), maxLength: 3 })
   const property = fc.property(
-    fc.array(fc.tuple(fc.boolean(), names), { maxLength: 200 }),
+    fc.array(fc.tuple(fc.boolean(), names), { maxLength: 200, size: 'max' }),
     names,
     names,
     fc.integer({ min: 1, max: 7 }),
@@ -405,7 +405,7 @@ class Comparison {
 }
 
 t.test('after crashes and errors at any point, synced writes exist, and each write is complete or absent', async t => {
-  const property = fc.property(fc.nat(), fc.array(step, { maxLength: 40 }), (seed, steps) => {
+  const property = fc.property(fc.nat(), fc.array(step, { maxLength: 40, size: 'max' }), (seed, steps) => {
     const comparison = new Comparison(seed)
     for (const each of [...steps, { kind: 'cut' } as const]) comparison.take(each)
   })

@@ -400,7 +400,7 @@ t.test('ticks are round numbers within the view, in order and limited in number'
 })
 
 t.test('the index finds the same events in a time span as a linear search', async t => {
-  const spans = fc.array(fc.tuple(time, fc.double({ min: 0, max: 3_000, noNaN: true })), { maxLength: 40 })
+  const spans = fc.array(fc.tuple(time, fc.double({ min: 0, max: 3_000, noNaN: true })), { maxLength: 40, size: 'max' })
   fc.assert(
     fc.property(spans, time, time, (drawn, a, b) => {
       const all = drawn

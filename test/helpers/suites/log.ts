@@ -271,7 +271,7 @@ function chained({ index, term, chain }: ChainedLogId): ChainedLogId {
 export function logSuite(t: Test, make: (hotBytesMax: number) => Promise<LogRig>, start: LogStart, runs: number): void {
   t.test('it equals an array of blocks after any steps', async t => {
     const property = fc.asyncProperty(
-      fc.array(step, { minLength: 1, maxLength: 30 }),
+      fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }),
       fc.constantFrom(1, 500, 1_000_000),
       async (steps, hotBytesMax) => {
         const rig = await make(hotBytesMax)

@@ -88,7 +88,10 @@ const words = fc.oneof(
   { weight: 2, arbitrary: fc.tuple(fc.constant('refuse'), keys, keys) }
 )
 const ranges = fc.tuple(keys, fc.option(keys), fc.boolean(), fc.integer({ min: 0, max: 5 }))
-const steps = fc.array(fc.oneof({ weight: 8, arbitrary: words }, fc.constantFrom('flush', 'reopen')), { maxLength: 60 })
+const steps = fc.array(fc.oneof({ weight: 8, arbitrary: words }, fc.constantFrom('flush', 'reopen')), {
+  maxLength: 60,
+  size: 'max'
+})
 
 /** In half of the runs a few rows fill a block, a table or a read, as gigabytes do in production. */
 function storeWith(path: string, seed: number): RowStore {

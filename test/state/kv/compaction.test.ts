@@ -488,7 +488,7 @@ function index([key, row]: RowPair): number {
 
 void t.test('after any steps, exactly the rows that belong to the remaining log exist', async () => {
   fc.assert(
-    fc.property(fc.array(stepArbitrary, { maxLength: 25 }), steps => {
+    fc.property(fc.array(stepArbitrary, { maxLength: 25, size: 'max' }), steps => {
       const compacted = new Story()
       const complete = new Story()
       const both = [compacted, complete]

@@ -34,7 +34,7 @@ void t.test('empty ranges are those that a model has, at every revision of a rea
     fc.record({ deleted: key })
   )
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60 }), steps => {
+    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), steps => {
       const ranges = new EmptyRanges({ ...stateLimits, createdKeysKept: 3 })
       /** The keys that exist at each revision. */
       const states: ReadonlySet<string>[] = [new Set()]
@@ -145,7 +145,7 @@ void t.test('scans that stay open during changes and flushes return what was the
     { weight: 4, arbitrary: fc.record({ page: fc.nat(5) }) }
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 80 }), async steps => {
+    fc.asyncProperty(fc.array(step, { maxLength: 80, size: 'max' }), async steps => {
       const directory = temporaryDirectory()
       const harness = await new Harness(directory.path, undefined, storeIn(directory.path, smallLimits)).open()
       const log = new Records()

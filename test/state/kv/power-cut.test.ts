@@ -149,7 +149,7 @@ function checkCut(steps: readonly Step[], operations: number, seed: number, seen
   assert.deepEqual(story.entries, whole.entries)
 }
 
-const stepsArbitrary = fc.array(stepArbitrary, { minLength: 5, maxLength: 30 })
+const stepsArbitrary = fc.array(stepArbitrary, { minLength: 5, maxLength: 30, size: 'max' })
 
 void t.test(
   'after a power failure at any write the state is the last flushed one or newer, and the log completes it',

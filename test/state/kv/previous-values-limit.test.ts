@@ -71,7 +71,7 @@ t.test('historical changes are read in parts with limited previous entries', t =
   })
   fc.assert(
     fc.property(
-      fc.array(revision, { minLength: 1, maxLength: 30 }),
+      fc.array(revision, { minLength: 1, maxLength: 30, size: 'max' }),
       fc.nat(150),
       fc.integer({ min: 1, max: 300 }),
       (each, most, bytesMax) => {

@@ -20,7 +20,7 @@ const actArbitrary = fc.oneof(
 )
 
 t.test('etcd #18667: transactions have the same effects and results on replicas with and without history', async t => {
-  const property = fc.property(fc.array(actArbitrary, { minLength: 5, maxLength: 25 }), acts => {
+  const property = fc.property(fc.array(actArbitrary, { minLength: 5, maxLength: 25, size: 'max' }), acts => {
     const [whole, other] = [new HistoryHarness(1), new HistoryHarness(2)]
     for (const each of acts) {
       if (each.act === 'apply') assert.deepEqual(other.apply(each.commands), whole.apply(each.commands))

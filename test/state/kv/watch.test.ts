@@ -554,7 +554,7 @@ function nameOf(number: number): string {
 
 t.test('the buffer holds the latest revisions within its size', t => {
   fc.assert(
-    fc.property(fc.array(fc.nat(400), { maxLength: 200 }), fc.nat(5000), (sizes, most) => {
+    fc.property(fc.array(fc.nat(400), { maxLength: 200, size: 'max' }), fc.nat(5000), (sizes, most) => {
       const buffer = new ChangeBuffer(7)
       for (const [at, size] of sizes.entries()) {
         const value = new Uint8Array(size)

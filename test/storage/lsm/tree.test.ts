@@ -14,40 +14,48 @@ import { contentOf, createHarness, digest, expected, type Harness, read, withOpe
 const key = fc.integer({ min: 0, max: 60 }).map(number => `k${number}`)
 const change = fc.tuple(key, fc.option(fc.string({ maxLength: 12 }), { nil: null, freq: 4 }))
 const step = fc.oneof(
-  { weight: 8, arbitrary: fc.record({ rows: fc.array(change, { maxLength: 30 }), synced: fc.constant(true) }) },
+  {
+    weight: 8,
+    arbitrary: fc.record({ rows: fc.array(change, { maxLength: 30, size: 'max' }), synced: fc.constant(true) })
+  },
   { weight: 1, arbitrary: fc.constant('compact' as const) },
   { weight: 1, arbitrary: fc.constant('reopen' as const) }
 )
 
 t.test('reads, ranges and views give the same as a sorted map', async t => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 25 }), fc.option(key), fc.option(key), async (steps, from, to) => {
-      const harness = createHarness()
-      const range = { from: from ?? undefined, to: to ?? undefined }
-      const views: { readonly view: ReturnType<Harness['tree']['view']>; readonly rows: [string, string][] }[] = []
-      try {
-        for (const each of steps) {
-          if (each === 'compact') await toPromise(done => harness.tree.compact(done))
-          else if (each === 'reopen') {
-            for (const { view } of views.splice(0)) view.close()
-            await harness.reopen()
-          } else {
-            views.push({ view: harness.tree.view(), rows: expected(harness.model) })
-            await harness.write(each.rows, each.synced)
+    fc.asyncProperty(
+      fc.array(step, { maxLength: 25, size: 'max' }),
+      fc.option(key),
+      fc.option(key),
+      async (steps, from, to) => {
+        const harness = createHarness()
+        const range = { from: from ?? undefined, to: to ?? undefined }
+        const views: { readonly view: ReturnType<Harness['tree']['view']>; readonly rows: [string, string][] }[] = []
+        try {
+          for (const each of steps) {
+            if (each === 'compact') await toPromise(done => harness.tree.compact(done))
+            else if (each === 'reopen') {
+              for (const { view } of views.splice(0)) view.close()
+              await harness.reopen()
+            } else {
+              views.push({ view: harness.tree.view(), rows: expected(harness.model) })
+              await harness.write(each.rows, each.synced)
+            }
+            const view = harness.tree.view()
+            t.same(read(view, range), expected(harness.model, range))
+            t.same(read(view, { ...range, reverse: true }), expected(harness.model, { ...range, reverse: true }))
+            view.close()
+            for (const name of ['k1', 'k30', 'none'])
+              t.equal(harness.tree.get(Buffer.from(name))?.toString(), harness.model.get(name))
           }
-          const view = harness.tree.view()
-          t.same(read(view, range), expected(harness.model, range))
-          t.same(read(view, { ...range, reverse: true }), expected(harness.model, { ...range, reverse: true }))
-          view.close()
-          for (const name of ['k1', 'k30', 'none'])
-            t.equal(harness.tree.get(Buffer.from(name))?.toString(), harness.model.get(name))
+          for (const { view, rows } of views) t.same(read(view), rows, 'a view stays as it was')
+        } finally {
+          for (const { view } of views) view.close()
+          await harness.end()
         }
-        for (const { view, rows } of views) t.same(read(view), rows, 'a view stays as it was')
-      } finally {
-        for (const { view } of views) view.close()
-        await harness.end()
       }
-    }),
+    ),
     { numRuns: 25 }
   )
 })
