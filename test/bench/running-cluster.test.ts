@@ -65,11 +65,12 @@ t.test('after Ctrl-C, a run removes its own keys and locks, and not those of ano
   const { db, contents, before, bench, awaitLoad } = await startApplication(t)
   // The first run has more keys than one atomic deletion can remove.
   const first = bench('--workloads count --keys 10001 --value-size 1B --duration 1h')
-  const second = bench('--workloads free-lock --keys 1000 --duration 1h')
+  const second = bench('--workloads free-lock --in-flight 8 --keys 1000 --duration 1h')
   const [firstPrefix, secondPrefix] = await Promise.all([awaitLoad(first, 10_001), awaitLoad(second, 1_000)])
   t.equal(await first.stop('SIGINT'), 130, first.err)
   t.equal(await db.count({ prefix: firstPrefix }), 0)
-  t.ok((await db.count({ prefix: secondPrefix })) > 1_000)
+  // The keys of its locks come and go, so only the numbered ones are counted.
+  t.equal(await db.count({ from: secondPrefix + numberedKey(0), to: secondPrefix + numberedKey(1_000) }), 1_000)
   t.equal(await second.stop('SIGINT'), 130, second.err)
   t.strictSame(await contents(), before)
 })
