@@ -83,7 +83,7 @@ t.test('on three full disks puts are refused as not applied, and deletes make sp
   t.same(cluster.running, ids, 'and no process has ended')
 })
 
-t.test('a node with a full disk waits for space and catches up, while the others serve', async t => {
+t.test('a follower with a full disk waits for space and catches up, while the others serve', async t => {
   const small = SmallDisk.mount(t, '128m')
   if (small === null) return t.pass('a full disk', { skip: 'this user may not mount a file system' })
   const args = ['--ballast', '4MiB']
@@ -92,6 +92,8 @@ t.test('a node with a full disk waits for space and catches up, while the others
   const isWhole = (): boolean => existsSync(ballast) && statSync(ballast).size === 4 * mebibyte
   t.ok(await eventually(isWhole), 'the ballast is there')
 
+  // A leader with a full disk refuses writes until it has passed its leadership on.
+  await cluster.client().cluster.transferLeader('n1')
   const load = new Load(cluster.client(), 16)
   await load.more(200)
   small.fill(0)
