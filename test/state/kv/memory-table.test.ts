@@ -93,6 +93,16 @@ void t.test(
   }
 )
 
+void t.test('a key that is cached without its value gets none when its segment is trimmed', async t => {
+  const cache = new RowCache(400_000)
+  const dropped = versionOf('dropped', 1, 'own')
+  dropped.dropValue()
+  for (const version of [dropped, versionOf('small', 2, 'another value'), versionOf('large', 3, 'x'.repeat(6_000))])
+    cache.put(version)
+  t.equal(text(cache.get('small')!.bytes), 'another value', 'the segment is trimmed')
+  t.equal(cache.get('dropped'), undefined)
+})
+
 void t.test('keys that are overwritten repeatedly keep few blocks in memory', async t => {
   const table = new StateTable(closed, 1_000_000)
   const blockBytes = 100_000
