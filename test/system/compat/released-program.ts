@@ -30,7 +30,8 @@ const released = [
   '094ded6b4de3924271617c8d13bf8637a8764d87',
   '35453a971b5a0d92b4b1fdc9ce4ec0c80537edee',
   '90e521a83453924028a20ce948a012b151591c01',
-  '2698917e4ca09aebc0f5052a37aeca69daeb2942'
+  '2698917e4ca09aebc0f5052a37aeca69daeb2942',
+  'aee97bb7be52deeb4103c93884803aa222f4cc88'
 ]
 
 export const lastRelease = released.at(-1)!
