@@ -1,8 +1,10 @@
 // Assembles the continuous backup of a node (`--backup-to`) from its two main parts: the uploader, and the code that
 // starts a new cluster from the backup. `docs/internals/backup.md` explains the design.
+
 import { sleep } from '../base/process/sleep.ts'
 import type { NodeRuntime } from '../node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../node/run/node-runtime-parts.ts'
+import type { ServerMachine } from '../node/server-machine.ts'
 import type { StateDisk } from '../offline/state-directory.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { type AccessParts, assembleAccess, type RelayNetwork } from './access/assemble-access.ts'
@@ -65,6 +67,7 @@ interface ContinuousBackupParts extends NodeAccess, Pick<BackupUploaderParts, 'w
 }
 
 interface ServerAccess extends NodeAccess {
+  readonly machine: () => ServerMachine | null
   readonly options: ServerOptions
   readonly lastBackup: Pick<LastBackup, 'completed'>
   readonly backupRequests: OpenRequests
@@ -78,7 +81,15 @@ export function openContinuousBackup(parts: ServerAccess): ContinuousBackup | nu
     parts.warn(`${backupTo} is not protected while 'none' is among the backup keys: remove it after snapshot reencrypt`)
   const open = (signal: AbortSignal): ObjectStore =>
     parts.backupRequests.watch(openBackupStore(backupTo, backupKeys, signal))
-  return assembleContinuousBackup({ ...parts, open, wallTime: Date.now, completed: () => parts.lastBackup.completed() })
+  // Only the key-value store is restored by revision, so the backups of other machines record none.
+  const machine = (): ServerMachine | null => (parts.machine()?.isKeyValue === true ? parts.machine() : null)
+  return assembleContinuousBackup({
+    ...parts,
+    open,
+    machine,
+    wallTime: Date.now,
+    completed: () => parts.lastBackup.completed()
+  })
 }
 
 /** The simulator calls this with its own clock and bucket. */

@@ -10,7 +10,7 @@ import { sessionIdBytes } from '../protocol/record.ts'
 import { keptAnswerBytesMax } from './session.ts'
 
 /**
- * The name of the setting. Its value: msgpack [[session id, serial, answer | null, text | null],
+ * The name of the setting. Its value: msgpack [[session id, serial, answer | null, text | null, reply revision?],
  * ...], the oldest first.
  */
 export const resultsSetting = 'results'
@@ -34,6 +34,7 @@ interface StoredResult {
   readonly serial: number
   readonly answer: Uint8Array | null
   readonly reason: string | null
+  readonly replyRevision: number | undefined
   readonly cost: number
 }
 
@@ -60,18 +61,23 @@ export class ResultStore {
   }
 
   /** Keeps what the session table does not: nothing for most results. */
-  add(session: string, serial: number, { answer, reason }: CommandResult): void {
+  add(session: string, serial: number, { answer, reason, replyRevision }: CommandResult): void {
     const isLong = answer !== null && answer.length > keptAnswerBytesMax
-    if (!isLong && reason === undefined) return
-    this.#add(session, serial, isLong ? new Uint8Array(answer) : null, reason ?? null)
+    if (!isLong && reason === undefined && replyRevision === undefined) return
+    this.#add(session, serial, isLong ? new Uint8Array(answer) : null, reason ?? null, replyRevision)
   }
 
   /** The result that the session table has, with what is kept of it here. */
   complete(session: string, serial: number, result: CommandResult): CommandResult {
     const kept = this.#sessions.get(session)?.results.get(serial)
     if (kept === undefined) return result
-    const { answer, reason } = kept
-    return { ...result, ...(answer !== null && { answer }), ...(reason !== null && { reason }) }
+    const { answer, reason, replyRevision } = kept
+    return {
+      ...result,
+      ...(answer !== null && { answer }),
+      ...(reason !== null && { reason }),
+      ...(replyRevision !== undefined && { replyRevision })
+    }
   }
 
   /** The client has the results up to `floor`. */
@@ -92,10 +98,11 @@ export class ResultStore {
   encode(): Uint8Array {
     const latest: MsgpackValue[] = []
     let bytes = 0
-    for (const { session, serial, answer, reason, cost } of Array.from(this.#results).toReversed()) {
+    for (const { session, serial, answer, reason, replyRevision, cost } of Array.from(this.#results).toReversed()) {
       bytes += cost
       if (bytes > this.#limits.sessionBytesMax) break
-      latest.push([Uint8Array.from(session, character => character.charCodeAt(0)), serial, answer, reason])
+      const id = Uint8Array.from(session, character => character.charCodeAt(0))
+      latest.push([id, serial, answer, reason, ...(replyRevision === undefined ? [] : [replyRevision])])
     }
     return pack(latest.toReversed())
   }
@@ -103,13 +110,20 @@ export class ResultStore {
   /** Takes over the results that `isKnown` still needs: an earlier release does not remove those it carries along. */
   restore(setting: Uint8Array | null, isKnown: (session: string, serial: number) => boolean): void {
     if (setting === null) return
-    for (const [id, serial, answer, reason] of resultsIn(setting)) {
+    for (const [id, serial, answer, reason, replyRevision] of resultsIn(setting)) {
       const session = String.fromCharCode(...id)
-      if (isKnown(session, serial)) this.#add(session, serial, answer === null ? null : new Uint8Array(answer), reason)
+      if (isKnown(session, serial))
+        this.#add(session, serial, answer === null ? null : new Uint8Array(answer), reason, replyRevision)
     }
   }
 
-  #add(session: string, serial: number, answer: Uint8Array | null, reason: string | null): void {
+  #add(
+    session: string,
+    serial: number,
+    answer: Uint8Array | null,
+    reason: string | null,
+    replyRevision?: number
+  ): void {
     const cost = resultCost + (answer?.length ?? 0) + 2 * (reason?.length ?? 0)
     const { sessionBytesMax, bytesMax } = this.#limits
     if (cost > Math.min(sessionBytesMax, bytesMax)) return
@@ -126,7 +140,7 @@ export class ResultStore {
       stored = { results: new Map(), bytes: 0 }
       this.#sessions.set(session, stored)
     }
-    const result = { session, serial, answer, reason, cost }
+    const result = { session, serial, answer, reason, replyRevision, cost }
     stored.results.set(serial, result)
     stored.bytes += cost
     this.#results.add(result)
@@ -143,7 +157,13 @@ export class ResultStore {
   }
 }
 
-type PackedResult = readonly [id: Uint8Array, serial: number, answer: Uint8Array | null, reason: string | null]
+type PackedResult = readonly [
+  id: Uint8Array,
+  serial: number,
+  answer: Uint8Array | null,
+  reason: string | null,
+  replyRevision?: number
+]
 
 /** Nothing if the setting is of a later format: the results count as lost. */
 function resultsIn(setting: Uint8Array): readonly PackedResult[] {

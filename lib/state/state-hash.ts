@@ -23,7 +23,7 @@ export function hashOfResult(result: RecordResult): number {
   const { index, serial, count, revision, each, refused } = result
   let hash = mixHash(mixHash(mixHash(mixHash(answerSeed, index), serial), count), revision)
   if (refused !== null) hash = mixHash(hash, numberOfCode(refused.code))
-  if (each === null) return hash
+  if (each === null || result.isHashedAsPlain === true) return hash
   for (const { status, revision, answer: result, answerTooLarge } of each) {
     hash = mixHash(mixHash(hash, status), revision)
     // What a node has kept beside the session table is no part of the state.

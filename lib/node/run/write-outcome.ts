@@ -8,7 +8,7 @@ import {
   writeErrorReply,
   writeWriteReply
 } from '../../protocol/client.ts'
-import type { CommandResult } from '../../protocol/command-result.ts'
+import { type CommandResult, replyStatusOf } from '../../protocol/command-result.ts'
 import { peerMessageBytesMax } from '../../protocol/peer.ts'
 import { proposalOffset } from '../../protocol/record.ts'
 import { wantsTimings, writeStageTimings } from '../../protocol/timings.ts'
@@ -47,11 +47,12 @@ function withinMessage(result: WriteResult): WriteResult {
   const each = result.kind === 'answer' ? result.answer.each : null
   if (result.kind !== 'answer' || each === null) return result
   let left = forwardedAnswersBytesMax
-  const fitting = each.map(({ reason, ...one }): CommandResult => {
+  const fitting = each.map((outcome): CommandResult => {
+    const { reason, ...one } = outcome
     const length = (one.answer?.length ?? 0) + (reason === undefined ? 0 : Buffer.byteLength(reason))
-    if (length > left) return { ...one, answer: null, answerTooLarge: true }
+    if (length > left) return { ...one, status: replyStatusOf(outcome), answer: null, answerTooLarge: true }
     left -= length
-    return reason === undefined ? one : { ...one, reason }
+    return outcome
   })
   return { ...result, answer: { ...result.answer, each: fitting } }
 }

@@ -2,7 +2,7 @@
 import { AssertionError } from '../../base/assert.ts'
 import { equalBytes, isBytes } from '../../base/bytes.ts'
 import { sessionIdBytes } from '../../protocol/record.ts'
-import type { CommandContext } from '../../state/application/command-execution.ts'
+import { type CommandContext, withRevision } from '../../state/application/command-execution.ts'
 import { type MemoryMachine, newestForm } from '../../state/application/memory-machine.ts'
 import type { SequentialModel } from '../history/sequential-model.ts'
 import { latinTextOf } from '../latin-text.ts'
@@ -70,7 +70,7 @@ class MachineModel implements SequentialModel<SavedState, MachineInput, MachineR
     }
     // The machine may keep or change its input, so it gets a copy.
     const input = new Uint8Array(bytes)
-    const context: CommandContext = { ...emptyContext, ...given, publish: emptyContext.publish }
+    const context = withRevision({ ...emptyContext, ...given, publish: emptyContext.publish }, given?.revision)
     if (kind === 'query') {
       const fits =
         output === undefined ||

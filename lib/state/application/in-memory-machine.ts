@@ -26,7 +26,13 @@ import { newerFormatError, UnknownStateVersion } from '../format-error.ts'
 import { unsupportedVersionError } from '../replicated-machine.ts'
 import { machineVersionIn } from '../sidecar.ts'
 import type { CommandBatch, Outcomes, Source, StateMachine } from '../state-machine.ts'
-import { applicationVersionMax, CommandExecution, checkCommands, invalidText } from './command-execution.ts'
+import {
+  applicationVersionMax,
+  type BugReport,
+  CommandExecution,
+  checkCommands,
+  invalidText
+} from './command-execution.ts'
 import { InMemorySnapshotSink, InMemorySnapshotSource, type SavedMachine } from './in-memory-snapshot.ts'
 import { answerOf, pagesOf, sendAnswer } from './machine-query.ts'
 import type { MemoryMachine } from './memory-machine.ts'
@@ -43,9 +49,10 @@ const restsPerSave = 20
 export function fromMemoryMachine(
   machine: MemoryMachine,
   stateFile: StateFile,
-  env: Omit<Env, 'random'>
-): StateMachine {
-  return new MemoryMachineAdapter(machine, stateFile, env)
+  env: Omit<Env, 'random'>,
+  reportBug?: BugReport
+): StateMachine & { readonly revision: number } {
+  return new MemoryMachineAdapter(machine, stateFile, env, reportBug)
 }
 
 class MemoryMachineAdapter implements StateMachine {
@@ -66,16 +73,20 @@ class MemoryMachineAdapter implements StateMachine {
   /** Not null if the active version is above that of the machine, which has therefore not loaded the state. */
   #unsupported: StrettoError | null = null
 
-  constructor(machine: MemoryMachine, stateFile: StateFile, env: Omit<Env, 'random'>) {
+  constructor(machine: MemoryMachine, stateFile: StateFile, env: Omit<Env, 'random'>, reportBug?: BugReport) {
     this.versionMax = machine.version ?? 1
     this.#machine = machine
     this.#stateFile = stateFile
     this.#env = env
-    this.#execution = new CommandExecution(machine, env)
+    this.#execution = new CommandExecution(machine, env, reportBug)
   }
 
   version(inForce: number): void {
     this.#execution.version = inForce
+  }
+
+  get revision(): number {
+    return this.#execution.revision
   }
 
   get unflushedBytes(): number {

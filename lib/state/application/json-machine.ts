@@ -1,7 +1,10 @@
 // A state machine whose commands, answers, events and state are JSON values instead of bytes.
+import { StrettoError } from '../../base/errors.ts'
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
+import { textOfThrown } from '../../base/message-text.ts'
 import { catchRejection, printFailureOf } from '../../base/process/guard.ts'
-import type { CommandContext, QueryContext } from './command-execution.ts'
+import { unencodableOutputPrefix } from '../../protocol/command-result.ts'
+import { type CommandContext, codeOfThrown, type QueryContext, withRevision } from './command-execution.ts'
 import { type MemoryMachine, newestForm, type StateContext } from './memory-machine.ts'
 
 /**
@@ -67,13 +70,7 @@ function wrap(machine: JsonMachine): MemoryMachine {
     get version() {
       return machine.version ?? 1
     },
-    apply: (command, context) => {
-      const publish = (event: unknown): void => context.publish(jsonBytes(event))
-      const result = machine.apply(jsonValue(command), { ...context, publish })
-      // Logs of earlier releases may have commands that an async `apply` has executed, so it cannot be refused.
-      catchRejection(result, printFailureOf('apply of the state machine'))
-      return jsonBytes(result)
-    },
+    apply: (command, context) => applyJson(machine, command, context),
     query: (question, context) => resultBytes('query', machine.query(jsonValue(question), context)),
     save: (context = newestForm(machine)) => {
       const state = machine.save(context)
@@ -85,6 +82,33 @@ function wrap(machine: JsonMachine): MemoryMachine {
   }
   saveListeners.set(wrapper, null)
   return wrapper
+}
+
+/** If a result or an event has no JSON, `apply` has not refused the command, and may have changed the state. */
+function applyJson(machine: JsonMachine, command: Uint8Array, context: CommandContext): Uint8Array {
+  const encodingErrors: unknown[] = []
+  const encode = (value: unknown): Uint8Array => {
+    try {
+      return jsonBytes(value)
+    } catch (error) {
+      // It stays unchanged here, because `apply` may catch it and store its text.
+      encodingErrors.push(error)
+      throw error
+    }
+  }
+  const publish = (event: unknown): void => context.publish(encode(event))
+  try {
+    const result = machine.apply(jsonValue(command), withRevision({ ...context, publish }, context.revision))
+    // Logs of earlier releases may have commands that an async `apply` has executed, so it cannot be refused.
+    catchRejection(result, printFailureOf('apply of the state machine'))
+    return encode(result)
+  } catch (cause) {
+    if (!encodingErrors.includes(cause)) throw cause
+    throw new StrettoError(codeOfThrown(cause), unencodableOutputPrefix + textOfThrown(cause), {
+      fate: 'unknown',
+      cause
+    })
+  }
 }
 
 /** A machine that saves itself keeps its class and its methods, so only its other fields depend on JSON. */

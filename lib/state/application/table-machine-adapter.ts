@@ -10,14 +10,15 @@ import { checkTwice, type RowStore } from '../../storage/rows/row-store.ts'
 import type { SnapshotSink, SnapshotSource } from '../../storage/snapshot.ts'
 import type { CommandBatch, Outcomes, Source, StateMachine } from '../state-machine.ts'
 import type { ChangedRows } from './changed-rows.ts'
-import { CommandExecution, checkCommands, StateFault } from './command-execution.ts'
+import { type BugReport, CommandExecution, checkCommands, StateFault } from './command-execution.ts'
 import { answerOf, pagesOf, type QueryAnswer, sendAnswer } from './machine-query.ts'
 import { MachineTable } from './machine-table.ts'
-import type { TableMachine, TableView } from './table-machine.ts'
+import { checkedAnswer, type TableMachine, type TableView } from './table-machine.ts'
 
 interface TableMachineOptions {
   /** Commands wait for the end of a flush when this many bytes have changed since it began. */
   readonly memtableBytesMax: number
+  readonly reportBug?: BugReport
 }
 
 export const tableMachineDefaults: TableMachineOptions = { memtableBytesMax: 33_554_432 }
@@ -51,7 +52,7 @@ class TableMachineAdapter implements TableStateMachine {
   readonly #execution: CommandExecution
   #isOpen = false
 
-  constructor(machine: TableMachine, store: RowStore, env: Env, { memtableBytesMax }: TableMachineOptions) {
+  constructor(machine: TableMachine, store: RowStore, env: Env, { memtableBytesMax, reportBug }: TableMachineOptions) {
     const rows = new MachineTable(store)
     this.#machine = machine
     this.#store = store
@@ -60,10 +61,10 @@ class TableMachineAdapter implements TableStateMachine {
     this.#rows = rows
     const target = {
       apply: (command: Uint8Array, context: Parameters<TableMachine['apply']>[2]) =>
-        rows.change(() => machine.apply(command, rows.table, context)),
+        rows.change(() => checkedAnswer(machine.apply(command, rows.table, context))),
       takeDigest: () => rows.takeDigest()
     }
-    this.#execution = new CommandExecution(target, env)
+    this.#execution = new CommandExecution(target, env, reportBug)
   }
 
   get versionMax(): number {

@@ -1,5 +1,6 @@
 // The interface of an application's machine whose state is in sorted tables on disk.
-import type { CommandContext, QueryContext } from './command-execution.ts'
+import { isBytes } from '../../base/bytes.ts'
+import { type CommandContext, invalidText, type QueryContext } from './command-execution.ts'
 import type { MemoryMachine } from './memory-machine.ts'
 
 /**
@@ -11,7 +12,7 @@ export interface TableMachine {
   /**
    * Executes one command and returns its answer: bytes or nothing. All changes go through `table`: the object itself
    * must keep no replicated state. To refuse the command, throw: its changes are discarded, and the caller gets the
-   * text of the error, with the code of a `StrettoError` or BAD_REQUEST.
+   * text of the error, with the code of a `StrettoError` or BAD_REQUEST. Any other return value refuses it too.
    */
   apply(command: Uint8Array, table: Table, context: CommandContext): Uint8Array | null | undefined | void
   /** Answers a query from a read-only view. */
@@ -55,4 +56,10 @@ export interface Table extends TableView {
 export function isTableMachine(machine: MemoryMachine | TableMachine): machine is TableMachine {
   const { apply, query, save, load } = (machine ?? {}) as Partial<MemoryMachine>
   return typeof apply === 'function' && typeof query === 'function' && save === undefined && load === undefined
+}
+
+/** Refuses a command for which `apply` has returned a wrong value. Call it while the changes can still be undone. */
+export function checkedAnswer(answer: unknown): Uint8Array | null {
+  if (answer === undefined || answer === null || isBytes(answer)) return answer ?? null
+  throw new TypeError(invalidText('apply', answer))
 }

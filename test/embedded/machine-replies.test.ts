@@ -1,0 +1,91 @@
+// What the caller and the log learn of each way in which a command of an application's machine can end.
+import { type Test, t } from 'tap'
+import { asStrettoError } from '../../lib/base/errors.ts'
+import type { ApplicationMachine } from '../../lib/embedded/application-machine.ts'
+import { jsonClient, jsonMachine, startNode } from '../../lib/embedded/embed.ts'
+import { machineBugWarning } from '../../lib/embedded/machine-bug-warning.ts'
+import { connectMachine } from '../../lib/index.ts'
+import { silentLog } from '../../lib/node/run/log.ts'
+import { endings, FaultyJsonRules, faultyTableRules, jsonEndings } from '../helpers/machine/faulty-rules.ts'
+
+async function start(t: Test, machine: ApplicationMachine, dataDir = t.testdir({})) {
+  const bugs: string[] = []
+  const warn = (_: object, text: string): void => void (text.includes('failed in the state machine') && bugs.push(text))
+  const node = await startNode({ listen: '127.0.0.1:0', ballast: '0', dataDir, machine, log: { ...silentLog, warn } })
+  const connect = () => {
+    const client = connectMachine([node.address], { timeout: '1m' })
+    t.teardown(() => client.close())
+    return client
+  }
+  t.teardown(() => node.stop())
+  return { node, connect, bugs, dataDir }
+}
+
+const tableEndings: typeof endings = {
+  ...endings,
+  'string result': ['BAD_REQUEST', 'not-applied', /returned a value of type string/],
+  promise: ['BAD_REQUEST', 'not-applied', /returned a promise/]
+}
+
+for (const [kind, machine, expected, calls, bugCount] of [
+  ['in memory', jsonMachine(new FaultyJsonRules()), jsonEndings, Object.keys(jsonEndings).length + 1, 5],
+  ['with a table', faultyTableRules, tableEndings, 2, 4]
+] as const) {
+  t.test(`a machine ${kind} gives each command its true fate`, async t => {
+    const { node, connect, bugs, dataDir } = await start(t, machine)
+    const [caller, other] = [connect(), connect()]
+    const unknown: string[] = []
+    for (const [ending, failure] of Object.entries(expected)) {
+      const error = await caller.propose(JSON.stringify(ending)).then(() => null, asStrettoError)
+      t.equal(error === null, failure === null, ending)
+      if (failure === null) continue
+      const [code, fate, message] = failure
+      t.match(error, { code, fate, message, retryable: false }, ending)
+      const resolved = other.resolve(error!.operationId!)
+      if (fate === 'not-applied') t.equal(await resolved, fate, ending)
+      else {
+        await t.rejects(resolved, { code, fate, message }, ending)
+        unknown.push(error!.operationId!)
+      }
+    }
+    for (const id of unknown) await t.rejects(caller.resolve(id), { message: /has run/ }, 'the caller keeps the reason')
+    t.equal(bugs.length, bugCount)
+    t.match(bugs[0], /at index \d+ .*TypeError: a bug\n\s+at /)
+    await node.stop()
+    const restarted = await start(t, machine, dataDir)
+    const state = await jsonClient<FaultyJsonRules>(restarted.connect()).query(undefined)
+    t.equal(state.length, calls, 'no command has run twice, and a table has undone the failed ones')
+    t.equal(restarted.node.status().revision, 1 + Object.values(expected).filter(failure => failure === null).length)
+  })
+}
+
+t.test('commands that are sent together each get their own revision', async t => {
+  const machine = jsonMachine({
+    apply(isRefused, { revision }) {
+      if (isRefused === true) throw new Error('refused')
+      return revision
+    },
+    query() {},
+    save() {},
+    load() {}
+  })
+  const client = (await start(t, machine)).connect()
+  const results = ['false', 'true', 'false', 'false'].map(command =>
+    client.propose(command).then(
+      ({ revision, answer }) => `${revision} ${Buffer.from(answer!).toString()}`,
+      () => 'refused'
+    )
+  )
+  t.strictSame(await Promise.all(results), ['2 2', 'refused', '3 3', '4 4'])
+})
+
+t.test('a bug in every command is logged five times a minute', async t => {
+  const lines: object[] = []
+  let second = 0
+  const report = machineBugWarning({ warn: facts => lines.push(facts) }, { now: () => second * 1_000 })
+  for (; second <= 60; second++) report(new TypeError('a bug'), second)
+  t.strictSame(
+    lines,
+    [0, 1, 2, 3, 4, 60].map(index => ({ event: 'machine', index, suppressed: index === 60 ? 55 : 0 }))
+  )
+})
