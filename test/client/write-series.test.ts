@@ -1,9 +1,11 @@
 // A call that makes many separate writes says that it is not applied only if none of them is. In virtual time.
+import { getEventListeners } from 'node:events'
 import { t } from 'tap'
 import * as v from 'valibot'
 import { StrettoError } from '../../lib/base/errors.ts'
 import type { Client } from '../../lib/client/client.ts'
-import { WriteSeries } from '../../lib/client/write/write-series.ts'
+import { abortReason } from '../../lib/client/core/call.ts'
+import { runSeries, WriteSeries } from '../../lib/client/write/write-series.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { type SimClient, SimClients } from '../helpers/sim/sim-clients.ts'
@@ -55,22 +57,36 @@ t.test('a write with an unknown outcome has priority over one that was refused b
   t.equal(await all.catch((error: unknown) => error), errors[1])
 })
 
-t.test('the error of a series names only a write whose outcome is unknown', async t => {
-  const series = new WriteSeries()
-  await series.all([Promise.resolve(true)])
-  const named = (['not-applied', 'unknown'] as const).map(fate => {
-    const error = new StrettoError('TIMED_OUT', 'late', { fate, operationId: 'id' })
-    return (series.errorOf(error, 'keys are deleted', null) as StrettoError).operationId
-  })
-  t.strictSame(named, [undefined, 'id'])
+t.test('the error of a series names a write only if that is the whole call', async t => {
+  const [unknown, refused] = [{ fate: 'unknown', operationId: 'id' }, { fate: 'not-applied' }] as const
+  for (const [changed, isAtLastWrite, outcome, expected] of [
+    [0, true, unknown, ['unknown', 'id']],
+    [0, false, unknown, ['unknown', undefined]],
+    [1, true, unknown, ['unknown', undefined]],
+    [0, false, refused, ['not-applied', undefined]],
+    [1, true, refused, ['unknown', undefined]]
+  ] as const) {
+    for (const isAborted of [false, true]) {
+      const caller = new AbortController()
+      const error = (await runSeries('keys are deleted', caller.signal, (series, signal) => {
+        Object.assign(series, { changed, isAtLastWrite })
+        if (isAborted) caller.abort()
+        throw isAborted ? abortReason(signal!, outcome) : new StrettoError('TIMED_OUT', 'late', outcome)
+      }).catch((error: StrettoError) => error)) as StrettoError
+      t.strictSame([error.fate, error.operationId], expected)
+      t.strictSame([error === caller.signal.reason, getEventListeners(caller.signal, 'abort')], [isAborted, []])
+    }
+  }
 })
 
-t.test('after a change, the reason of an abort gets the unknown fate, and any other error stays as it is', async t => {
-  const series = new WriteSeries()
-  await series.all([Promise.resolve(true)])
+t.test('after a change, an earlier abort gets the unknown fate, and an error of the caller stays as it is', async t => {
   const [reason, bug] = [new Error('enough'), new TypeError('a bug in a schema')]
-  t.equal(series.errorOf(reason, 'keys are deleted', AbortSignal.abort(reason)), reason)
+  const failWith = (given?: AbortSignal): Promise<unknown> =>
+    runSeries('keys are deleted', given, (series, signal) => {
+      series.changed++
+      throw signal?.reason ?? bug
+    }).catch((error: unknown) => error)
+  t.equal(await failWith(AbortSignal.abort(reason)), reason)
   t.equal(Reflect.get(reason, 'fate'), 'unknown')
-  for (const signal of [undefined, new AbortController().signal])
-    t.equal(series.errorOf(bug, 'keys are deleted', signal), bug)
+  for (const signal of [undefined, new AbortController().signal]) t.equal(await failWith(signal), bug)
 })

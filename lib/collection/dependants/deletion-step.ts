@@ -3,6 +3,9 @@
 // The step walks the tree depth first, and lists each record after all its dependants, until it is full. Its commit
 // compares these queries, so it runs again if somebody has added a dependant. It writes only after the walk, because
 // each query would otherwise have to go through all earlier deletions.
+//
+// Any beginning of that list can be deleted alone. So the walk and the writes each stop when their time is over.
+import type { Env } from '../../base/env.ts'
 import { refuseInput } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { decodeText, type Key, toBinaryString } from '../../client/encoding.ts'
@@ -31,28 +34,41 @@ interface FoundRecord {
   readonly dependants: readonly Dependants[]
 }
 
+export interface StepLimits {
+  readonly records: number
+  /** The time for the walk after its first record, and again for the writes. */
+  readonly phaseMs: number
+}
+
 /** Call `collect` with the root, and then `apply`. */
 export class DeletionStep {
   readonly #attempt: TransactionAttempt
-  readonly #capacity: number
+  readonly #env: Pick<Env, 'now'>
+  readonly #limits: StepLimits
+  #walkEndsAt = Infinity
   /** The records to delete by their full keys, each after its dependants. */
   readonly #listed = new Map<string, FoundRecord>()
   /** The records whose dependants the walk has entered. Those that are not listed yet lead to the current one. */
   readonly #entered = new Set<string>()
 
-  constructor(attempt: TransactionAttempt, capacity: number) {
+  constructor(attempt: TransactionAttempt, env: Pick<Env, 'now'>, limits: StepLimits) {
     this.#attempt = attempt
-    this.#capacity = capacity
+    this.#env = env
+    this.#limits = limits
   }
 
   get #room(): number {
-    return this.#capacity - this.#listed.size
+    return this.#limits.records - this.#listed.size
+  }
+
+  get #mayRead(): boolean {
+    return this.#room > 0 && this.#env.now() < this.#walkEndsAt
   }
 
   /** Lists the records with their dependants. Resolves with false if the step is full before that is done. */
   async collect(rule: DeletionRule, records: readonly Entry<unknown>[], foundBy?: Matching): Promise<boolean> {
     for (let next = 0; next < records.length; ) {
-      if (this.#room === 0) return false
+      if (rule.dependants ? !this.#mayRead : this.#room === 0) return false
       const batch = records.slice(next, (next += Math.min(readAhead.records, this.#room)))
       for (const found of await Promise.all(batch.map(record => this.#readAhead(rule, record, foundBy))))
         if (!(await this.#collectRecord(found))) return false
@@ -60,8 +76,10 @@ export class DeletionStep {
     return true
   }
 
-  /** Deletes the listed records, and resolves with their number. */
-  async apply(): Promise<number> {
+  /** Deletes at least the first listed record. `isLast` says that the root is among the deleted ones. */
+  async apply(): Promise<{ readonly deleted: number; readonly isLast: boolean }> {
+    const endsAt = this.#env.now() + this.#limits.phaseMs
+    const deleted: FoundRecord[] = []
     for (const [name, found] of this.#listed) {
       const { rule, key, foundBy } = found
       const tx = rule.collection.joinTransaction(this.#attempt)
@@ -73,9 +91,11 @@ export class DeletionStep {
       if (edited && foundBy?.stillIncludes(edited) === false)
         refuseInput(`\`onDelete\` has changed the reference of ${describe(found)}: do that before \`deleteWith\``)
       tx.delete(key)
+      deleted.push(found)
+      if (this.#env.now() >= endsAt) break
     }
-    await this.#refuseNewDependants()
-    return this.#listed.size
+    await this.#refuseNewDependants(deleted)
+    return { deleted: deleted.length, isLast: deleted.at(-1)!.foundBy === undefined }
   }
 
   async #readAhead(rule: DeletionRule, record: Entry<unknown>, foundBy: Matching | undefined): Promise<FoundRecord> {
@@ -98,6 +118,7 @@ export class DeletionStep {
     this.#entered.add(name)
     for (const dependants of found.dependants) if (!(await this.#collectAll(dependants, 0))) return false
     if (this.#room === 0) return false
+    if (this.#listed.size === 0) this.#walkEndsAt = this.#env.now() + this.#limits.phaseMs
     this.#listed.set(name, found)
     return true
   }
@@ -105,16 +126,16 @@ export class DeletionStep {
   async #collectAll({ matching, limit, records }: Dependants, collected: number): Promise<boolean> {
     if (!(await this.collect(matching.rule, records.slice(collected), matching))) return false
     if (records.length < limit) return true
-    if (this.#room === 0) return false
+    if (!this.#mayRead) return false
     // Records that another matching has listed take no room, so the limit at least doubles to get past them.
     return await this.#collectAll(await this.#read(matching, limit + Math.max(limit, this.#room)), limit)
   }
 
   /** The walk has not seen the writes of `onDelete`, so it repeats each query that one of them could match. */
-  async #refuseNewDependants(): Promise<void> {
+  async #refuseNewDependants(deleted: readonly FoundRecord[]): Promise<void> {
     const puts = [...this.#attempt.writes.byKey].filter(([, { value }]) => value)
     const putsByPrefix = new Map<string, typeof puts>()
-    for (const found of this.#listed.values()) {
+    for (const found of deleted) {
       for (const { matching } of found.dependants) {
         const prefix = toBinaryString(matching.rule.scope.namespace.prefix)
         if (!putsByPrefix.has(prefix))

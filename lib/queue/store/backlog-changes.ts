@@ -3,7 +3,7 @@
 import { type CallOptions, checkList, knownOptions, rejectUnknownOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
-import { WriteSeries } from '../../client/write/write-series.ts'
+import { runSeries } from '../../client/write/write-series.ts'
 import { leaving, operationsOf, withWrites } from '../format/job-moves.ts'
 import { decodeTerms, type JobState, recordOf } from '../format/job-record.ts'
 import { idOfPosition, isReplacementKey, jobKey, parseWaiting } from '../format/queue-keys.ts'
@@ -23,16 +23,14 @@ export async function retryDeadJobs(scope: JobScope, options: CallOptions): Prom
   for await (const positions of presentPositions(scope, ['dead'], options))
     dead.push(...positions.map(({ key, modRevision }) => ({ id: idOfPosition(key), modRevision })))
   dead.sort((a, b) => a.modRevision - b.modRevision)
-  const series = new WriteSeries()
-  try {
+  return await runSeries('jobs are retried', options.signal, async (series, signal) => {
+    const call = { ...options, signal }
     for (let at = 0; at < dead.length; at += batchSize) {
       const batch = dead.slice(at, at + batchSize)
-      await series.all(batch.map(({ id }) => StagedJobs.transact(scope.jobs, staged => staged.retry(id), options)))
+      await series.all(batch.map(({ id }) => StagedJobs.transact(scope.jobs, staged => staged.retry(id), call)))
     }
-  } catch (error) {
-    throw series.errorOf(error, 'jobs are retried', options.signal)
-  }
-  return series.changed
+    return series.changed
+  })
 }
 
 /**
@@ -43,30 +41,29 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
   for (const state of states) checkJobState(state, ['waiting', 'delayed', 'dead'])
   rejectUnknownOptions(options, knownOptions.call)
   const { jobs } = scope
-  const remove = async (position: Position): Promise<boolean> => {
+  const remove = async (position: Position, call: CallOptions): Promise<boolean> => {
     const { key, value, modRevision } = position
     const record = jobKey(idOfPosition(key))
-    if (mayBeSchedule(position) && recordOf(await jobs.store.get(record, options))?.everyMs) return false
+    if (mayBeSchedule(position) && recordOf(await jobs.store.get(record, call))?.everyMs) return false
     const move = isReplacementKey(key)
       ? { writes: [{ key, value: null }] }
       : withWrites(leaving(key, decodeTerms(value)), [{ key: record, value: null }])
     // Each job gets its own transaction, because one transaction may delete only a few large records. That costs
     // little, since the transactions of one tick share a log entry.
     const step = when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, jobs.stamp()))
-    return (await jobs.commit([step], options))[0]!.succeeded
+    return (await jobs.commit([step], call))[0]!.succeeded
   }
   // Delayed jobs become waiting ones as time passes, so they go first.
   const ordered = (['delayed', 'waiting', 'dead'] as const).filter(state => states.includes(state))
-  const series = new WriteSeries()
-  try {
-    for await (const positions of presentPositions(scope, ordered, options)) await series.all(positions.map(remove))
+  return await runSeries('jobs are removed', options.signal, async (series, signal) => {
+    const call = { ...options, signal }
+    for await (const positions of presentPositions(scope, ordered, call))
+      await series.all(positions.map(position => remove(position, call)))
     // A regular removal of the dead jobs must not reset the rates of the groups.
-    if (states.includes('waiting')) await deleteGroupTraces(scope, options)
-    await jobs.dropOldReserve(options)
-  } catch (error) {
-    throw series.errorOf(error, 'jobs are removed', options.signal)
-  }
-  return series.changed
+    if (states.includes('waiting')) await deleteGroupTraces(scope, call)
+    await jobs.dropOldReserve(call)
+    return series.changed
+  })
 }
 
 /** Yields the positions of the jobs that were in these states before the call, in batches. */
