@@ -65,6 +65,8 @@ function Console() {
         const code = error instanceof StrettoError ? error.code : ''
         if (code === 'UNAUTHENTICATED') throw error
       })
+      // The members must be known before the node of this page fails, whichever view is open. The views report errors.
+      next.anyMember.status().catch(() => {})
       setSession(next)
     } catch (error) {
       next.close()

@@ -50,7 +50,8 @@ async function loadQueues(
 ): Promise<{ readonly rows: readonly QueueRow[]; readonly whyPartial?: string }> {
   try {
     const { revision } = await session.db.read('\0')
-    return { rows: (await session.fetch<{ readonly queues: QueueRow[] }>(`/queues?min-revision=${revision}`)).queues }
+    const { queues } = await session.anyMember.fetch<{ queues: QueueRow[] }>(`/queues?min-revision=${revision}`)
+    return { rows: queues }
   } catch (error) {
     const home = session.db.namespace(namespace)
     const rowOf = async (queue: string) => ({ queue, namespace, ...(await createQueue(home, queue).stats()) })

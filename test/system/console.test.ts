@@ -186,6 +186,24 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   t.match(await page.evaluate('document.body.innerText'), /root/)
 })
 
+t.test('the console outlives the node of its page, and calls no node alive if none answers', options, async t => {
+  const cluster = await RealCluster.startInProcess(t)
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1').replace(/.*:/, 'localhost:')}/`)
+  await page.shows('3 alive')
+  await cluster.node('n1').stop()
+  await page.shows('2 alive')
+  await page.click('Traffic')
+  await page.shows('All nodes')
+  await page.click('Cluster')
+  await cluster.node('n2').stop()
+  await page.shows('1 alive')
+  await cluster.node('n3').stop()
+  await page.shows('The state of the cluster is unknown')
+  t.notMatch(await page.evaluate('document.body.innerText'), /alive/)
+  await Promise.all(['n2', 'n3'].map(id => cluster.start(id).ready()))
+  await page.shows('2 alive')
+})
+
 t.test('the console warns of an open node, and asks for a login at a closed one', options, async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   await cluster.client().auth.addUser('ada', 'a long password')

@@ -19,15 +19,16 @@ export function ClusterView({ session }: ViewProps) {
     setFault(null)
     session.db.cluster.transferLeader(id).catch((reason: unknown) => setFault(errorText(reason)))
   }
-  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  if (error !== null) return <UnknownState error={error} />
+  if (data === null) return <p class="quiet">Loading …</p>
   const { leader, term, revision, version, members } = data
   const address = members[0]?.member.address ?? 'HOST:PORT'
   return (
     <>
       <Summary cluster={data} />
-      {(error ?? fault) !== null && (
+      {fault !== null && (
         <p class="card warn" role="alert">
-          {error ?? fault}
+          {fault}
         </p>
       )}
       <dl class="facts">
@@ -68,6 +69,16 @@ export function ClusterView({ session }: ViewProps) {
         />
       )}
     </>
+  )
+}
+
+/** Replaces the last known state, which would show dead nodes as alive. */
+function UnknownState({ error }: { readonly error: string }) {
+  return (
+    <section class="card summary bad" role="alert">
+      <strong>The state of the cluster is unknown</strong>
+      <span class="quiet">Your browser gets the status of no member, and keeps trying: {error}</span>
+    </section>
   )
 }
 

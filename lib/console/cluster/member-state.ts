@@ -18,8 +18,9 @@ import { formatNumber } from '../elements/format.ts'
 /** The parts of a session that show the members. */
 interface MemberSource {
   readonly db: { readonly cluster: Pick<Client<unknown>['cluster'], 'members'> }
-  /** Reads a path as JSON: of the node with this address, or of the one that serves the page. */
-  fetch<T>(path: string, address?: string): Promise<T>
+  readonly anyMember: { status(): Promise<NodeStatus> }
+  /** Reads a path of the node at `address` as JSON. */
+  fetch<T>(path: string, address: string): Promise<T>
 }
 
 export interface MemberState {
@@ -82,7 +83,7 @@ const lackMax = 1_000
 export async function loadCluster(session: MemberSource): Promise<ClusterState> {
   const known = await session.db.cluster.members({ timeout: '2s' }).catch(() => null)
   // Only now: if the request failed for want of a majority, this node knows no leader any more.
-  const own = await session.fetch<NodeStatus>('/status')
+  const own = await session.anyMember.status()
   // This node follows a leader that the browser does not reach.
   const isLeaderHidden = known === null && own.leader !== null
   const members = await Promise.all(

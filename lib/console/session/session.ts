@@ -1,5 +1,6 @@
 // The connection of the console to the cluster, and the login that it uses.
 import { type Client, connect } from '../../client/browser.ts'
+import { AnyMember } from './any-member.ts'
 import { endpointOf } from './node-endpoint.ts'
 
 export type ConsoleLogin = { readonly user: string; readonly password: string } | { readonly token: string } | null
@@ -14,6 +15,7 @@ export interface ViewProps {
 export class ConsoleSession {
   readonly db: Client<Uint8Array>
   readonly user: string | null
+  readonly anyMember = new AnyMember((path, address) => this.fetch(path, address), location.host)
   readonly #authorization: string | null
 
   constructor(credentials: ConsoleLogin) {
@@ -22,8 +24,8 @@ export class ConsoleSession {
     this.#authorization = authorizationOf(credentials)
   }
 
-  /** Reads a path of a node as JSON; another node if its address is given. */
-  async fetch<T>(path: string, address: string = location.host): Promise<T> {
+  /** Reads a path of the node at `address` as JSON. */
+  async fetch<T>(path: string, address: string): Promise<T> {
     const response = await this.#get(`${location.protocol}//${address}${path}`, AbortSignal.timeout(3_000))
     if (!response.ok) throw new Error(`${address} answered ${response.status}`)
     return (await response.json()) as T

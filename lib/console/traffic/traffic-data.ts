@@ -1,6 +1,5 @@
 // Collects the traffic of all nodes, and adds it up.
 
-import type { NodeStatus } from '../../node/status.ts'
 import type { HotKeysReport } from '../../server/clients/hot-keys.ts'
 import type { SlowLine } from '../../server/clients/slow-log.ts'
 import type { OperationTraffic, TrafficReport, TrafficSample } from '../../server/clients/traffic-history.ts'
@@ -25,7 +24,7 @@ export class TrafficLoader {
 
   /** The nodes that the browser can reach. */
   async load(): Promise<readonly NodeTraffic[]> {
-    const { members } = await this.#session.fetch<NodeStatus>('/status')
+    const { members } = await this.#session.anyMember.status()
     const all = await Promise.allSettled(
       members.map(async ({ id, address }) => {
         const known = this.#samples.get(id) ?? []

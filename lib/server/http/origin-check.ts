@@ -60,11 +60,15 @@ function isConsole(origin: string, { headers }: IncomingMessage, rules: CallerRu
   return rules.isMember(/:\d+$/.test(address) ? address : `${address}:${defaultPort}`)
 }
 
-/** `host:port` as a browser writes it: a name in lower case, and an IPv6 address in its shortest form. */
-function browserAddress(address: string): string {
-  if (!URL.canParse(`http://${address}`)) return address
+/**
+ * The ways in which a browser writes `host:port`: a name in lower case, an IPv6 address in its shortest form, and a
+ * loopback address also as `localhost`.
+ */
+function browserAddresses(address: string): readonly string[] {
+  if (!URL.canParse(`http://${address}`)) return [address]
   const { hostname, port } = new URL(`http://${address}`)
-  return `${hostname}:${port || 80}`
+  const hosts = isLoopback(hostname.replace(/^\[|\]$/g, '')) ? [hostname, 'localhost'] : [hostname]
+  return hosts.map(host => `${host}:${port || 80}`)
 }
 
 const exposedHeaders = 'stretto-revision, stretto-served-by, stretto-age-ms, retry-after'
@@ -118,7 +122,7 @@ export function callerRules(
   return {
     hosts: new Set([...hosts, ...own.map(host => host.toLowerCase().replace(/\.$/, ''))]),
     origins: new Set(origins),
-    isMember: address => members().some(member => browserAddress(member.address) === address),
+    isMember: address => members().some(member => browserAddresses(member.address).includes(address)),
     pageRefused: reason => {
       if (warned.has(reason) || warned.size === warningsMax) return
       warned.add(reason)

@@ -24,9 +24,9 @@ function unreachable(name: string): never {
 async function shown({ members, others = [], own }: Reached): Promise<object> {
   const state = await loadCluster({
     db: { cluster: { members: async () => [...(members ?? unreachable('the leader'))] } },
-    fetch: async <T>(_: string, address = 'n1:7001') => {
+    anyMember: { status: async () => ({ ...healthy, id: 'n1', ...own }) as NodeStatus },
+    fetch: async <T>(_: string, address: string) => {
       const id = address.slice(0, 2)
-      if (id === 'n1') return { ...healthy, id, ...own } as T
       if (others.includes(id)) return { ...healthy, id } as T
       return unreachable(id)
     }
