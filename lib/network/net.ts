@@ -32,7 +32,7 @@ export interface ClientNet {
   readonly login?: () => { readonly token?: string; readonly password?: string }
 }
 
-export type ClientLink = Pick<Link, 'send' | 'close' | 'bytesReceived' | 'free'>
+export type ClientLink = Pick<Link, 'send' | 'close' | 'bytesReceived' | 'free' | 'dnsProblem'>
 
 export interface ClientLinkHandler extends Pick<LinkHandler, 'message' | 'closed'> {
   open(link: ClientLink): void
@@ -61,6 +61,8 @@ export interface Link {
   readonly buffered: number
   /** Bytes that have arrived, including those of a message that is not complete yet; absent if unknown. */
   readonly bytesReceived?: number
+  /** While the link is being dialled: why the address of its host is unknown or may be outdated. */
+  readonly dnsProblem?: string | null
   /** The last measured round-trip time; absent or null if it is unknown. */
   readonly roundTripMs?: number | null
   /** Stops reading from the other side, for back-pressure, until `resume` has been called as often. */

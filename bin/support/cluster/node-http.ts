@@ -6,6 +6,7 @@ import type { ConnectionOptions } from 'node:tls'
 import { type ErrorCode, StrettoError } from '../../../lib/base/errors.ts'
 import { clientEnv } from '../../../lib/base/process/client-env.ts'
 import { parseEndpoint } from '../../../lib/client/connection/endpoints.ts'
+import { DialLookup, threadResolver } from '../../../lib/network/dns/dial-lookup.ts'
 import { challengeHeader, createProof, proofHeader } from '../../../lib/network/secret-proof.ts'
 import { defaultDialOptions } from '../../../lib/network/tls/context.ts'
 import { clientDialling } from '../../../lib/network/tls/dial.ts'
@@ -125,10 +126,13 @@ export class NodeHttp {
       response.destroy()
       fail(this.#refused(`${endpoint} speaks TLS: write wss://${endpoint}`))
     }
+    const dns = new DialLookup()
+    const options = { ...terms, lookup: dns.lookup }
     const request = isSecure
-      ? getSecurely(`https://${endpoint}${path}`, { ...terms, ...this.#tls() }, answered)
-      : get(`http://${endpoint}${path}`, terms, answered)
-    request.on('timeout', () => request.destroy(new Error('no response in time')))
+      ? getSecurely(`https://${endpoint}${path}`, { ...options, ...this.#tls() }, answered)
+      : get(`http://${endpoint}${path}`, options, answered)
+    request.on('close', () => dns.end())
+    request.on('timeout', () => request.destroy(timeoutError(endpoint)))
     request.on('error', error => {
       const fault = isSecure ? dialFault(error, endpoint) : null
       if (
@@ -187,8 +191,13 @@ export class NodeHttp {
         })
       }
       const request = this.get(endpoint, path, respond, reject, { method })
-      deadline = setTimeout(() => request.destroy(new Error('no response in time')), timeoutMs)
+      deadline = setTimeout(() => request.destroy(timeoutError(endpoint)), timeoutMs)
     })
     return answered.finally(() => clearTimeout(deadline))
   }
+}
+
+function timeoutError(endpoint: string): Error {
+  const problem = threadResolver().problemOf(endpoint.replace(/:\d+$/, '').toLowerCase())
+  return new Error(problem === null ? 'no response in time' : `no response in time; ${problem}`)
 }

@@ -101,6 +101,11 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     return this.welcome?.nodeId ?? ''
   }
 
+  /** See `Link.dnsProblem`. */
+  get dnsProblem(): string | null | undefined {
+    return this.#link.dnsProblem
+  }
+
   /** The cluster time in milliseconds at `now` of the Env's clock, extrapolated from the last welcome. */
   clusterTime(now: number): number {
     return this.welcome === null ? 0 : Math.max(0, Math.floor(this.welcome.clusterTime + now - this.welcomeAt))
@@ -161,7 +166,7 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   closed({ by, reason, fault }: Closed): void {
     this.isExcess = fault === 'full'
     this.isRefused = fault !== undefined && !this.isExcess
-    this.#end(by === 'silence' ? 'no data received for too long' : reason)
+    this.#end(by === 'silence' && this.#open ? 'no data received for too long' : reason)
   }
 
   /** Closes the connection if this process was suspended, as serverless functions are: the node may have dropped it. */
@@ -176,7 +181,7 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
    */
   override expire(): void {
     if (this.welcome === null) {
-      this.close(this.endpoint.waitReason ?? 'the handshake timed out')
+      this.close(this.dnsProblem ?? this.endpoint.waitReason ?? 'the handshake timed out')
       return
     }
     this.closeIfStopped(this.#parts.env.now())

@@ -128,7 +128,7 @@ export class Connections implements ConnectionOwner {
   get lastFailure(): string {
     const waiting = this.#endpoints.all.find(({ waitReason }) => waitReason !== null)
     if (waiting !== undefined) return `${waiting.text}: ${waiting.waitReason}`
-    return this.#lastFailure ?? 'no node has answered yet'
+    return this.#lastFailure ?? [...this.#dials][0]?.dnsProblem ?? 'no node has answered yet'
   }
 
   /** Why the active node cannot answer though it is connected; null if nothing shows that. */

@@ -34,6 +34,8 @@ export interface NodeWorkerData {
   readonly statusAnswers: SharedCounter
   /** Becomes 1 when the thread has stopped working after the message `halt`, so that the process can exit safely. */
   readonly halted: SharedCounter
+  /** The DNS look-ups that run in either thread. */
+  readonly runningLookups: Uint32Array
   readonly settings: ProcessSettings
   /** Requests to the bucket go through the `fetch` of the application. */
   readonly borrowsFetch: boolean

@@ -7,6 +7,7 @@ import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOn
 import type { Env } from '../../base/env.ts'
 import type { Guard } from '../../base/process/guard.ts'
 import { OwnThread } from '../../base/process/own-thread.ts'
+import { threadResolver } from '../../network/dns/dial-lookup.ts'
 import type { ClientLink, ClientLinkHandler } from '../../network/net.ts'
 import { packageVersion } from '../../node/package-version.ts'
 import type { NodeLog } from '../../node/run/log.ts'
@@ -83,6 +84,7 @@ export class NodeThread {
       statusPort,
       statusAnswers: this.#statusAnswers,
       halted: this.#halted,
+      runningLookups: threadResolver().running.slots,
       settings: readProcessSettings(hasBucket),
       borrowsFetch: hasBucket && hasOwnDispatcher()
     }

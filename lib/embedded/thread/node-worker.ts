@@ -3,6 +3,7 @@ import { workerData } from 'node:worker_threads'
 import { respell } from '../../base/option-text.ts'
 import type { OwnThreadData } from '../../base/process/own-thread.ts'
 import { realEnv } from '../../base/process/real-env.ts'
+import { threadResolver } from '../../network/dns/dial-lookup.ts'
 import { packageVersion } from '../../node/package-version.ts'
 import { createKvMachine } from '../../server/kv-server-machine.ts'
 import { NodeServer } from '../../server/server.ts'
@@ -21,6 +22,7 @@ function runNode({ port, data }: OwnThreadData<NodeWorkerData>): void {
   if (data.version !== packageVersion)
     throw new Error(`the application contains stretto ${data.version}, but ${packageVersion} is installed`)
   applyProcessSettings(data.settings)
+  threadResolver().running.slots = data.runningLookups
   if (data.borrowsFetch) globalThis.fetch = createPortFetch(call => port.postMessage(call, [call.port]))
 
   const { options, statusPort, statusAnswers } = data
