@@ -1,13 +1,15 @@
 // A node as a client of other nodes: it asks which cluster they belong to, and proves its identity in its requests.
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
-import { MachineClient } from '../../client/machine-client.ts'
+import type { MachineClient } from '../../client/machine-client.ts'
 import type { ClientNet } from '../../network/net.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { JoinResult, ProvenNode } from '../../protocol/admin.ts'
 import { proveJoin, requestOfNode } from './join-proof.ts'
+import { NodeClient, type NodeTokens } from './node-client.ts'
 
-export type ClusterAccessOptions = Pick<ServerOptions, 'id' | 'advertise' | 'peerSecret' | 'oldPeerSecret' | 'tls'>
+export type ClusterAccessOptions = Pick<ServerOptions, 'id' | 'advertise' | 'peerSecret' | 'oldPeerSecret' | 'tls'> &
+  NodeTokens
 
 interface JoiningNode {
   readonly incarnation: string
@@ -35,11 +37,10 @@ export class ClusterAccess {
   }
 
   /** Returns a client that is bound to the first cluster that answers at these addresses. The caller closes it. */
-  connect(addresses: readonly string[], learnsMembers = true): MachineClient {
+  connect(addresses: readonly string[], learnsMembers = true, tokens: NodeTokens = this.#options): MachineClient {
     const endpoints = addresses.map(address => `ws://${address}`)
-    return new MachineClient({ env: this.#env, net: this.#net(), learnsMembers }, endpoints, {
-      name: `node ${this.#options.id}`
-    })
+    const parts = { env: this.#env, net: this.#net(), learnsMembers }
+    return new NodeClient(parts, endpoints, `node ${this.#options.id}`, tokens)
   }
 
   /**
@@ -47,7 +48,8 @@ export class ClusterAccess {
    */
   async clusterAt(addresses: readonly string[], signal: AbortSignal): Promise<string | null> {
     if (addresses.length === 0) return null
-    const client = this.connect(addresses)
+    // The greeting needs no login, and another cluster must not get the tokens.
+    const client = this.connect(addresses, true, {})
     try {
       await client.ready({ timeout: nodeRequestTimeoutMs, signal })
       return client.clusterId

@@ -91,6 +91,11 @@ export class ConnectionLogin {
     return this.#error ?? (this.caller === null ? noUsers : outdatedLogin)
   }
 
+  /** Whether this is the connection of an administrator. Without users or tokens, every connection is. */
+  get isAdministrator(): boolean {
+    return this.#logins.isAdministrator(this.caller)
+  }
+
   /** Whether the client has sent a password or a token, and the cluster is known to have no users. */
   async isIgnored(): Promise<boolean> {
     return !this.#isAnonymous && (await this.#logins.isWithoutUsers().catch(() => false))

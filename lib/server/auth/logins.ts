@@ -11,7 +11,7 @@ import { adminRefusal, loginNeededText, refusalError } from '../../state/kv/auth
 import { nodeItself, type Rights, unknownUser } from '../../state/kv/auth/rights.ts'
 import { GuessLimit } from './guess-limit.ts'
 import { createToken, type DeriveKey, hashToken, Secrets } from './secrets.ts'
-import { sharedUser } from './shared-token.ts'
+import { lacksAdminToken, type RequestName, sharedUser, tokenRefusal } from './shared-token.ts'
 import { TokenExpiry } from './token-expiry.ts'
 import { mayEnableUsers, type ReadableLog } from './unapplied-log.ts'
 
@@ -73,6 +73,8 @@ export class Logins {
 
   /** Users are enabled: requests need a login. While the node restarts and until it has caught up, what held before. */
   get required(): boolean {
+    // An `adminToken` also protects a node that has no cluster yet, and could be told to create one.
+    if (lacksAdminToken(this.#parts.users(), null)) return true
     const node = this.#parts.runtime()?.node
     const users = node === undefined ? null : this.#parts.users()
     if (node === undefined || users === null) return this.#required
@@ -145,6 +147,16 @@ export class Logins {
   rightsOf(caller: Caller | null): Rights {
     if (!this.required) return nodeItself
     return this.#parts.users()?.rightsOf(caller, this.#time) ?? unknownUser
+  }
+
+  /** Whether the caller may administer the cluster, as far as this node has applied the users. */
+  isAdministrator(caller: Caller | null): boolean {
+    return !lacksAdminToken(this.#parts.users(), caller) && this.rightsOf(caller).admin
+  }
+
+  /** Every request that needs a login passes here, over a WebSocket and over HTTP. */
+  tokenRefusal(caller: Caller | null, request: RequestName): StrettoError | null {
+    return tokenRefusal(this.#parts.users(), caller, request)
   }
 
   /**
@@ -255,7 +267,9 @@ export class Logins {
 
   /** Credentials that cost nothing to verify. */
   #recognized({ user, password, token }: PresentedCredentials): Caller | null {
-    if (token !== null) return this.#withToken(token)
+    // A `NodeClient` sends its `adminToken` as the password.
+    const ofNode = this.isShared && token !== null && password !== null ? this.#withToken(password) : null
+    if (token !== null) return ofNode ?? this.#withToken(token)
     const found = this.#parts.users()?.users.get(user!)
     if (found === undefined || found.password === null) return null
     const isKnown = this.secrets.wasVerified(found.name, password!, found.password)
@@ -288,7 +302,7 @@ export class Logins {
     const found = look()
     if (found !== null) return found
     if (!required && !this.required) return null
-    if (this.#isDecisive) await this.catchUp()
+    if (this.#isDecisive && !this.isShared) await this.catchUp()
     const later = look()
     if (later === null && required) throw wrongLogin
     return later
