@@ -170,6 +170,9 @@ export class ColumnSurvey {
   }
 
   #obstacleTo(type: TypeName, text: string): string {
+    const [symbol] = /[\p{Sc}%]/u.exec(text) ?? []
+    if (symbol !== undefined)
+      return `${quoteEscaped(text)} stays text because of '${symbol}': for numbers, export the column without that symbol`
     try {
       valueOfCell(text, type, this.#notation, () => {})
     } catch (error) {

@@ -27,6 +27,9 @@ export interface ColumnReading {
 /** An IPv4 address and a phone number in groups can look like numbers with thousands separators. */
 const numberBeginning = /^(?!\d+(?:\.\d+){3}$|\d+(?: \d+){2,}$)-?[\d.]/
 const dateBeginning = /^[\d+-]/
+/** Such as `-$1,234.50`, `($5)`, `R$ 5` or `19 %`. A column of them may also have plain numbers. */
+const amountPattern =
+  /^(?=.*[\p{Sc}%]|-?[\d.,]+$)\(?[+-]?(?:[A-Z]{0,2}\p{Sc}\s*[(-]?)?(?:\d+(?:[.,'\s]\d{3})*(?:[.,]\d+)?|\.\d+)(?:\s?[\p{Sc}%])?\)?$/u
 
 export function readingsFor(notation: Notation): readonly ColumnReading[] {
   // JSON has types of its own, except for dates.
@@ -43,7 +46,8 @@ export function readingsFor(notation: Notation): readonly ColumnReading[] {
     demanding(conversion('number[]', /^\{/, notation, ['numberPrefix', 'thousands'])),
     demanding(conversion('text[]', /^\{/, notation)),
     resembling('number', /^[+-]?(?:\d+(?:[.,'\s]\d{3})*(?:[.,]\d+)?(?:e[+-]\d+)?|NaN|Infinity)$/),
-    resembling('utc', /^(?:\d{1,4}([./-])\d\d?\1\d{2,4}(?:,? \d\d?:\d\d.*)?|-?infinity)$/)
+    resembling('utc', /^(?:\d{1,4}([./-])\d\d?\1\d{2,4}(?:,? \d\d?:\d\d.*)?|-?infinity)$/),
+    { type: 'text', resembles: 'number', fits: cell => amountPattern.test(cell) }
   ]
 }
 
