@@ -75,6 +75,12 @@ t.test('a tag reaches the running instances, with one write for both interfaces 
   t.ok(expired! - stale! >= 60_000)
 })
 
+t.test('a tag that never expires is stored without a duration, because null would count as 0', async t => {
+  await startInstance(open).Handler.updateTags(['a'], { expire: Infinity })
+  const { value } = await until('the stored tag', () => open().get('next/a'))
+  t.strictSame(Object.keys(JSON.parse(value)), ['at', 'origin'])
+})
+
 t.test('a starting instance dates the stored tags, so that they do not expire the pages of a later build', async t => {
   const [yesterday, longAgo, begun] = [Date.now() - dayMs, Date.now() - 40 * dayMs, Date.now()]
   const values = { recent: { expire: 0, at: yesterday }, '_N_T_/': { expire: 0, at: longAgo }, released: null }

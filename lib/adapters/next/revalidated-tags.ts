@@ -100,7 +100,9 @@ export class RevalidatedTags {
    * immediately while earlier tags are overdue. Never rejects: the application has already changed its data.
    */
   async share(tags: readonly string[], durations: RevalidationDurations = { expire: 0 }): Promise<void> {
-    for (const tag of tags) this.#unsent.set(tag, { ...durations, at: Date.now(), origin: this.#origin })
+    // JSON would turn Infinity into null, which expires the entries immediately. Without `expire`, they never do.
+    const expire = durations?.expire === Infinity ? undefined : durations?.expire
+    for (const tag of tags) this.#unsent.set(tag, { ...durations, expire, at: Date.now(), origin: this.#origin })
     const written = this.#scheduleWrite()
     if (this.#isWriteOverdue) return
     if (await Promise.race([written.then(() => false), delay(writeMsMax).then(() => true)])) this.#isWriteOverdue = true
