@@ -104,7 +104,7 @@ export class SessionStore extends SessionStoreBase {
       const before = this.#stored.get(session.cookie)
       const cookie = this.#toStoredCookie(session)
       if (this.#isEndedBy(cookie, before)) return void (await this.#sessions.delete(id))
-      const value = jsonTextOf({ ...session, cookie })
+      const value = jsonTextOf({ ...session, cookie }, 'SessionStore.set')
       const ttl = leaseTtl(this.#timeLeft(cookie))
       if (before?.id === id) await this.#replace(id, value, ttl, before.cookie)
       else await this.#sessions.put(id, value, { ttl })
@@ -121,7 +121,9 @@ export class SessionStore extends SessionStoreBase {
       const cookie = this.#toStoredCookie(session)
       const change = this.#isEndedBy(cookie, this.#stored.get(session.cookie))
         ? op.delete(id)
-        : op.put(id, jsonTextOf({ ...session, cookie }), { ttl: leaseTtl(this.#timeLeft(cookie)) })
+        : op.put(id, jsonTextOf({ ...session, cookie }, 'SessionStore.compareAndSet'), {
+            ttl: leaseTtl(this.#timeLeft(cookie))
+          })
       // Another request may have written in between without a new generation, which is no conflict.
       for (;;) {
         const entry = await this.#sessions.get(id)

@@ -6,6 +6,7 @@ import type { ClientTls } from '../network/tls/client-tls.ts'
 import type { Codec } from './encoding.ts'
 import { Client } from './kv-client.ts'
 import { MachineClient } from './machine-client.ts'
+import { warnOfExtraArguments } from './mistakes/ignored-arguments.ts'
 import { type ClientOptions, knownOptions, rejectUnknownOptions } from './options.ts'
 import type { ClientPlace } from './session-client.ts'
 
@@ -26,7 +27,8 @@ export interface Connect {
 }
 
 export function connectOver(origin: ClientPlace, netOf: CreateNet): Connect {
-  return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}): Client<V> => {
+  return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}, ...extra: unknown[]): Client<V> => {
+    warnOfExtraArguments('connect', 2, extra)
     const env = clientEnv()
     return new Client<V>({ env, net: netOf(env, options.tls, endpoints), origin }, endpoints, options)
   }
@@ -50,7 +52,8 @@ export type ConnectMachine = (endpoints: readonly string[], options?: MachineOpt
 
 /** For the nodes of `startNode`, in any other process or web page. */
 export function connectMachineOver(netOf: CreateNet): ConnectMachine {
-  return (endpoints, options = {}) => {
+  return (endpoints, options = {}, ...extra: unknown[]) => {
+    warnOfExtraArguments('connectMachine', 2, extra)
     rejectUnknownOptions(options, knownOptions.machineClient)
     const env = clientEnv()
     return new MachineClient({ env, net: netOf(env, options.tls, endpoints) }, endpoints, options)

@@ -17,6 +17,7 @@ import { checkLeastSize, checkSize, keyBytesMax, valueBytesMax } from '../protoc
 import { keyAfter } from '../protocol/kv/watches.ts'
 import type { MsgpackValue } from '../protocol/msgpack.ts'
 import { checkJsonSize } from './json-size.ts'
+import { isUnawaited } from './mistakes/lost-content.ts'
 import {
   type HiddenRangeOf,
   isReservedRange,
@@ -35,6 +36,8 @@ export interface Codec<V> {
 
 /** A codec, and what the client knows about its format. */
 export interface ValueCodec extends Codec<unknown> {
+  /** `call` names the call in warnings. It is absent if the value does not come from the application. */
+  encode(value: unknown, call?: string): Uint8Array
   /** Absent for all formats but JSON. `schema`: a schema validates each value. */
   readonly format?: 'json' | 'schema'
   /** The second half of `decode` for a schema, which validates the parsed JSON. */
@@ -136,8 +139,8 @@ export function checkValueLength(length: number): void {
 }
 
 /** The JSON of a value that is to be stored. @throws StrettoError BAD_REQUEST, TOO_LARGE; TypeError for a cycle */
-export function jsonTextOf(value: unknown): string {
-  checkJsonSize('value', value, valueBytesMax)
+export function jsonTextOf(value: unknown, call?: string): string {
+  checkJsonSize('value', value, valueBytesMax, call)
   const text = JSON.stringify(value) as string | undefined
   return text ?? refuseInput(`the value is ${typeof value}, which JSON cannot represent`)
 }
@@ -156,10 +159,10 @@ export function fromBinaryString(latin: string): Uint8Array {
 }
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
-export function encodeValue<V>(codec: Codec<V>, value: V): Uint8Array {
+export function encodeValue(codec: ValueCodec, value: unknown, call?: string): Uint8Array {
   let bytes: Uint8Array
   try {
-    bytes = codec.encode(value)
+    bytes = codec.encode(value, call)
   } catch (cause) {
     if (cause instanceof StrettoError) throw cause
     refuseInput(`the value cannot be encoded: ${shorten(stringOfThrown(cause), 200).split('\n', 1)[0]}`, { cause })
@@ -198,7 +201,7 @@ export const pooledBinary: Codec<Uint8Array> = { ...binary, decode: copyPooled }
 
 export const json: ValueCodec = {
   format: 'json',
-  encode: value => utf8.encode(jsonTextOf(value)),
+  encode: (value, call) => utf8.encode(jsonTextOf(value, call)),
   decode: bytes => JSON.parse(decodeText(bytes)) as unknown
 }
 
@@ -366,8 +369,14 @@ export class Namespace {
   }
 
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
-  value(value: unknown): Uint8Array {
-    return encodeValue(this.codec, value)
+  value(value: unknown, call?: string): Uint8Array {
+    return encodeValue(this.codec, value, call)
+  }
+
+  /** Like `value`, for a put, where a forgotten `await` would replace a record with an empty one. */
+  valueToPut(value: unknown, call: string): Uint8Array {
+    if (isUnawaited(value)) refuseInput(`the value of \`${call}\` is a promise: \`await\` it first`)
+    return this.value(value, call)
   }
 
   /**

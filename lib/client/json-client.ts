@@ -6,6 +6,7 @@ import { endedByReturn } from './core/queued-iterator.ts'
 import { resultLostText } from './encoding.ts'
 import { checkJsonSize } from './json-size.ts'
 import type { QueryOptions } from './machine-client.ts'
+import { checkArgumentsOf } from './mistakes/ignored-arguments.ts'
 import type { ChangeOptions } from './options.ts'
 import type { EventsOptions, PublishedEvent } from './watch/events.ts'
 import { commandBytesMax } from './write/write-batch.ts'
@@ -69,24 +70,25 @@ export function jsonClient<M extends TypedMachine>(client: ByteClient): JsonClie
 export function jsonClient(client: ByteClient): JsonClient<TypedMachine> {
   const calls: JsonClient<TypedMachine> = {
     async propose(command, options) {
-      const result = await client.propose(requestBytes('command', command), options)
+      const result = await client.propose(requestBytes('command', command, 'client.propose'), options)
       const answer = result === null || isBytes(result) ? result : result.answer
       if (answer !== null) return jsonValue(answer)
       throw new StrettoError('SESSION_EXPIRED', `applied, but ${resultLostText}`, { fate: 'unknown' })
     },
-    query: async (question, options) => jsonValue(await client.query(requestBytes('question', question), options)),
+    query: async (question, options) =>
+      jsonValue(await client.query(requestBytes('question', question, 'client.query'), options)),
     events(options) {
       // The subscription begins now, and not with the first `next`.
       const events = client.events(options)[Symbol.asyncIterator]()
       return endedByReturn(decodedEvents(events), () => events.return?.())
     }
   }
-  return calls
+  return checkArgumentsOf('client', calls, { propose: 2, query: 2, events: 1 }, ['events'])
 }
 
 /** @throws StrettoError TOO_LARGE */
-function requestBytes(what: string, value: unknown): Uint8Array {
-  checkJsonSize(what, value, commandBytesMax)
+function requestBytes(what: string, value: unknown, call: string): Uint8Array {
+  checkJsonSize(what, value, commandBytesMax, call)
   return jsonBytes(value)
 }
 

@@ -5,43 +5,72 @@
 import { refuseInput } from '../base/errors.ts'
 import { catchRejection } from '../base/process/guard.ts'
 import { checkLeastSize, leastSizeFactor } from '../protocol/kv/fields.ts'
+import { lostNumberText, warnOfLostContent } from './mistakes/lost-content.ts'
+import { warnOfMistake } from './mistakes/warning.ts'
 
 /** Deeper levels are not counted, so that only `JSON.stringify` decides which depth is too great. */
 const depthMax = 500
 
-/** Visits at most a few times `most` items, however large the value is. @throws StrettoError TOO_LARGE */
-export function checkJsonSize(what: string, value: unknown, most: number): void {
-  checkLeastSize(what, leastLengthOf(value, leastSizeFactor * most, []), most)
+/**
+ * Visits at most a few times `most` items, however large the value is.
+ * @param call - The call that got the value from the application. With it, the walk warns of content that JSON drops.
+ * @throws StrettoError TOO_LARGE
+ */
+export function checkJsonSize(what: string, value: unknown, most: number, call?: string): void {
+  checkLeastSize(what, leastLengthOf(value, leastSizeFactor * most, [], call), most)
 }
 
 /**
  * A lower bound of the length of the JSON. The count ends as soon as it exceeds `room`. It is NaN at a cycle, where
  * `JSON.stringify` stops with an error that names it.
  */
-function leastLengthOf(value: unknown, room: number, ancestors: object[], isConverted = false): number {
+function leastLengthOf(
+  value: unknown,
+  room: number,
+  ancestors: object[],
+  call: string | undefined,
+  isConverted = false
+): number {
   if (typeof value === 'string') return value.length
+  if (typeof value === 'number' && !Number.isFinite(value) && call) warnOfMistake(call, lostNumberText)
   if (typeof value !== 'object' || value === null || ancestors.length === depthMax) return 0
+  return leastLengthOfObject(value, room, ancestors, call, isConverted)
+}
+
+/** This is a function of its own so that V8 can inline the other one, which handles most items. */
+function leastLengthOfObject(
+  value: object,
+  room: number,
+  ancestors: object[],
+  call: string | undefined,
+  isConverted: boolean
+): number {
   const record = value as Readonly<Record<string, unknown>>
   if (ArrayBuffer.isView(value)) return Number(record['length'] ?? 0)
   if (ancestors.includes(value)) return Number.NaN
   if (!isConverted && typeof record['toJSON'] === 'function') {
     const json = record['toJSON']('') as unknown
     if (catchRejection(json, () => {})) refuseInput('toJSON returns a promise')
-    return leastLengthOf(json, room, ancestors, true)
+    // The value has chosen this form, so nothing in it causes a warning.
+    return leastLengthOf(json, room, ancestors, undefined, true)
   }
   ancestors.push(value)
   let length = 0
   if (Array.isArray(value)) {
     length = value.length
     for (let at = 0; at < value.length && length <= room; at++)
-      length += leastLengthOf(value[at], room - length, ancestors)
+      length += leastLengthOf(value[at], room - length, ancestors, call)
   } else {
+    let isPlain = record.constructor === Object
     for (const name in record) {
       if (!(length <= room)) break
       // biome-ignore lint/suspicious/noPrototypeBuiltins: V8 removes this form of the check from a `for in` loop
       const item = Object.prototype.hasOwnProperty.call(record, name) ? record[name] : undefined
-      length += item === undefined ? 1 : 1 + name.length + leastLengthOf(item, room - length, ancestors)
+      if (name === 'then') isPlain = false
+      length += item === undefined ? 1 : 1 + name.length + leastLengthOf(item, room - length, ancestors, call)
     }
+    // Nearly all objects are plain and have properties, and examining them would slow down every put.
+    if (call && (!isPlain || length === 0)) warnOfLostContent(call, value)
   }
   ancestors.pop()
   return length

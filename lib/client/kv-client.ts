@@ -4,6 +4,7 @@ import { Auth } from './auth/auth.ts'
 import { KvCluster } from './cluster/kv-cluster.ts'
 import { binary, codecOf, Namespace, pooledBinary, utf8 } from './encoding.ts'
 import { KvSessionClient } from './kv-session-client.ts'
+import { checkArgumentsOf } from './mistakes/ignored-arguments.ts'
 import { type CallOptions, type ClientOptions, knownOptions, rejectUnknownOptions } from './options.ts'
 import { Quotas } from './quotas/quotas.ts'
 import type { ClientParts } from './session-client.ts'
@@ -75,3 +76,5 @@ export class Client<V = string> extends Store<V> implements AsyncDisposable {
     await this.close()
   }
 }
+
+checkArgumentsOf('db', Client.prototype, { ready: 1, close: 0 })

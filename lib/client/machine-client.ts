@@ -7,6 +7,7 @@ import { checkLeastSize, checkSize } from '../protocol/kv/fields.ts'
 import type { AsyncItems } from './core/queued-iterator.ts'
 import type { WithTimings } from './core/timings.ts'
 import { binary, Namespace } from './encoding.ts'
+import { checkArgumentsOf } from './mistakes/ignored-arguments.ts'
 import {
   type CallOptions,
   type ChangeOptions,
@@ -120,6 +121,13 @@ export class MachineClient extends SessionClient {
     })
   }
 }
+
+checkArgumentsOf(
+  'connection',
+  MachineClient.prototype,
+  { propose: 2, query: 2, events: 1, resolve: 2, ready: 1, close: 0 },
+  ['events']
+)
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 function bytesOf(value: Uint8Array | string, what: 'command' | 'question'): Uint8Array {

@@ -10,6 +10,7 @@ import type { ClientTls } from '../network/tls/client-tls.ts'
 import { type ClientDialTerms, clientDialling } from '../network/tls/dial.ts'
 import { clientFrameKind, ignoredLoginFlag, membershipHeader } from '../protocol/client.ts'
 import { type Connect, type ConnectMachine, connectMachineOver, connectOver } from './connect.ts'
+import { warnOfExtraArguments } from './mistakes/ignored-arguments.ts'
 import { readLoginFiles } from './node-login.ts'
 import { createClientNet, onLockout, thisProcess } from './node-net.ts'
 import { type ClientOptions, nodeOnlyNames } from './options.ts'
@@ -31,7 +32,8 @@ const ofLibrary: ClientConduct = { verifiesNode: true, warnsOfLockout: true, war
 
 export function connectInNode(conduct = ofLibrary): Connect {
   const origin = thisProcess()
-  return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}) => {
+  return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}, ...extra: unknown[]) => {
+    warnOfExtraArguments('connect', 2, extra)
     const [netOf, plain] = readSecrets(options, conduct)
     // Nodes of earlier releases count white space as part of a token, though none that they have issued contains any.
     const token = typeof plain?.token === 'string' && { token: plain.token.trim() }
@@ -42,7 +44,8 @@ export function connectInNode(conduct = ofLibrary): Connect {
 }
 
 export function connectMachineInNode(): ConnectMachine {
-  return (endpoints, options = {}) => {
+  return (endpoints, options = {}, ...extra: unknown[]) => {
+    warnOfExtraArguments('connectMachine', 2, extra)
     const [netOf, plain] = readSecrets(options, ofLibrary)
     const client = connectMachineOver(netOf)(endpoints, plain)
     warnOfClientVariables(options, ['token', 'tls'])

@@ -37,7 +37,7 @@ export async function putValue(
     return (await txn.then(put).commit()).succeeded
   }
   try {
-    await db.put(key, value, { ifAbsent, lease, ttl })
+    await db.put(key, value, { ifAbsent, ttl, ...(lease !== undefined && { lease }) })
     return true
   } catch (error) {
     if (ifAbsent && error instanceof StrettoError && error.code === 'CONDITION_FAILED') return false

@@ -1,5 +1,6 @@
 // The public interface of one group of a queue, with which an operator looks at its backlog and changes it.
 import { refuseInput } from '../base/errors.ts'
+import { checkArgumentsOf } from '../client/mistakes/ignored-arguments.ts'
 import { type CallOptions, knownOptions, rejectUnknownOptions } from '../client/options.ts'
 import type { GroupSettings, JobState } from './format/job-record.ts'
 import { type JobGroupLimits, type JobPageOptions, parseGroupLimits } from './queue-options.ts'
@@ -111,3 +112,13 @@ export class QueueGroup<V = unknown> {
     await StagedJobs.transact(this.#scope.jobs, staged => staged.changeSettings(this.name, changes), options)
   }
 }
+
+checkArgumentsOf('group', QueueGroup.prototype, {
+  stats: 1,
+  list: 2,
+  empty: 2,
+  retryAll: 1,
+  pause: 1,
+  resume: 1,
+  setLimits: 2
+})

@@ -17,6 +17,7 @@ import {
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import { type Bounds, encodeKey, endOfPrefix, type Key, shownKey } from '../encoding.ts'
 import type { KvSessionClient } from '../kv-session-client.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import { type CallOptions, checkChoice, type Duration, knownOptions, rejectUnknownOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
 import { readPackedList, readPackedText } from '../results.ts'
@@ -393,6 +394,28 @@ export class Auth {
     return { access: kinds, ...rawNamespace.orderedRange(bounds) }
   }
 }
+
+checkArgumentsOf('db.auth', Auth.prototype, {
+  status: 1,
+  enable: 1,
+  disable: 1,
+  addUser: 3,
+  deleteUser: 2,
+  setPassword: 3,
+  grantRole: 3,
+  revokeRole: 3,
+  users: 1,
+  user: 2,
+  addRole: 2,
+  deleteRole: 2,
+  grantPermission: 4,
+  revokePermission: 3,
+  roles: 1,
+  role: 2,
+  createToken: 2,
+  revokeToken: 2,
+  tokens: 1
+})
 
 function userOf(packed: MsgpackValue): UserInfo {
   const [name, hasPassword, roles] = readPackedList(packed)

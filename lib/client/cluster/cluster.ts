@@ -27,6 +27,7 @@ import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CallRequest, type ClientContext, unexpectedReply } from '../connection/requests.ts'
 import { remainingMs } from '../core/timer-wheel.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import { type CallOptions, knownOptions, parseCount, rejectUnknownOptions } from '../options.ts'
 import { readPackedText } from '../results.ts'
 
@@ -213,6 +214,19 @@ export class Cluster {
     return this.#sendRequest(packAdminRequest(request), options, read)
   }
 }
+
+checkArgumentsOf('db.cluster', Cluster.prototype, {
+  members: 1,
+  addMember: 3,
+  removeMember: 2,
+  promote: 2,
+  replaceMember: 2,
+  transferLeader: 2,
+  machineVersions: 1,
+  activateVersion: 2,
+  forceUpgrade: 1,
+  plan: 2
+})
 
 /** @throws StrettoError BAD_REQUEST */
 function changeOf(change: PlannedChange): MembershipChange {

@@ -1,5 +1,6 @@
 // `db.cluster` of a key-value client: membership, and compaction of the store's history.
 import type { KvSessionClient } from '../kv-session-client.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import { knownOptions, parseCount, rejectUnknownOptions, type WriteOptions } from '../options.ts'
 import { storeCommand } from '../store-requests.ts'
 import { Cluster } from './cluster.ts'
@@ -29,3 +30,5 @@ export class KvCluster extends Cluster {
     })
   }
 }
+
+checkArgumentsOf('db.cluster', KvCluster.prototype, { compact: 2 })

@@ -47,6 +47,11 @@ export abstract class QueuedIterator {
     return this
   }
 
+  /** Node prints this text, because the items are not in properties and the object would look empty. */
+  [Symbol.for('nodejs.util.inspect.custom')](): string {
+    return `[async iterator: read it with \`for await\`${'toArray' in this ? ' or `await range.toArray()`' : ''}]`
+  }
+
   next(): Promise<never> {
     const value = this.hasWaiting ? undefined : this.take()
     if (value !== undefined) {

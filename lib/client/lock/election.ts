@@ -1,6 +1,7 @@
 // Elections: candidates form a queue in the store. The first one leads, and all clients can observe it.
 
 import { endedByReturn } from '../core/queued-iterator.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import { knownOptions, type ReadOptions, rejectUnknownOptions } from '../options.ts'
 import type { Range } from '../read/range.ts'
 import type { Entry } from '../results.ts'
@@ -121,6 +122,8 @@ export class Election<V, In = V> {
     }
   }
 }
+
+checkArgumentsOf('election', Election.prototype, { campaign: 2, resign: 0, leader: 1, observe: 1 }, ['observe'])
 
 function take<V>(candidates: Map<string, Entry<V>>, change: Change<V>): void {
   if (change.type === 'put') candidates.set(change.entry.key, change.entry)

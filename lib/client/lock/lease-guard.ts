@@ -1,5 +1,6 @@
 // The handle of a held lock, semaphore permit or leadership, which a lease guards.
 import { ownCopy } from '../../base/bytes.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { Duration, FencingRef, WriteOptions } from '../options.ts'
 import { parseMs, rejectUnknownOptions } from '../options.ts'
 import { LazySignal } from './lazy-signal.ts'
@@ -113,3 +114,5 @@ export class LeaseGuard implements Held {
     this.#ended.abort(() => lockLostError(why))
   }
 }
+
+checkArgumentsOf('lock', LeaseGuard.prototype, { check: 0, release: 1 })

@@ -1,6 +1,7 @@
 // A lease that this client renews, with a signal that aborts before the lease can expire.
 import type { Env } from '../../base/env.ts'
 import { type ErrorCode, StrettoError } from '../../base/errors.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { WriteOptions } from '../options.ts'
 import { LazySignal } from './lazy-signal.ts'
 
@@ -122,6 +123,8 @@ export class AutoRenewedLease implements Lease {
     return this.#keeper.endSoon(this.revoke())
   }
 }
+
+checkArgumentsOf('lease', AutoRenewedLease.prototype, { revoke: 1 })
 
 /** The end of work under a lease waits this long for the revocation. */
 const revocationMsMax = 1_000

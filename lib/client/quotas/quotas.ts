@@ -4,6 +4,7 @@ import { quotaQueryOp, readQuotaState } from '../../protocol/kv/quotas.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import { encodeBound, type Key, shownKey } from '../encoding.ts'
 import type { KvSessionClient } from '../kv-session-client.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import { type CallOptions, knownOptions, parseCount, rejectUnknownOptions } from '../options.ts'
 import { sendStoreQuery, storeCommand } from '../store-requests.ts'
 
@@ -91,3 +92,5 @@ export class Quotas {
     )
   }
 }
+
+checkArgumentsOf('db.quotas', Quotas.prototype, { set: 3, delete: 2, list: 1 })

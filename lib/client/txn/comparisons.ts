@@ -3,6 +3,7 @@ import { isBytes } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors.ts'
 import type { PackedComparison, Relation, Target } from '../../protocol/kv/commands.ts'
 import type { Key, Namespace } from '../encoding.ts'
+import { isCalledBack, warnOfExtraArguments } from '../mistakes/ignored-arguments.ts'
 import {
   checkList,
   knownOptions,
@@ -98,7 +99,8 @@ export function cmp(key: Key): KeyTests
  * db.txn().if(cmp({ prefix: 'a/' }).modRevision.lt(77))
  */
 export function cmp(range: NamedBounds): RangeTests
-export function cmp(subject: Key | NamedBounds): RangeTests | KeyTests {
+export function cmp(subject: Key | NamedBounds, ...extra: unknown[]): RangeTests | KeyTests {
+  if (!isCalledBack([subject, ...extra])) warnOfExtraArguments('cmp', 1, extra)
   return new Tests(subject)
 }
 
@@ -123,16 +125,22 @@ class Tests implements KeyTests {
   }
 
   get value(): ValueTest {
-    return testsOf(this.#subject, 'value', (namespace, value: unknown) => namespace.value(value))
+    return testsOf(this.#subject, 'value', (namespace, value: unknown) => namespace.value(value, 'cmp'))
   }
 
   get lease(): LeaseTest {
     return testsOf(this.#subject, 'leaseId', (_namespace, lease: LeaseRef) => (lease === 0 ? 0 : leaseIdOf(lease)))
   }
 
-  readonly absent = (): Comparison<never> => this.version.eq(0)
+  readonly absent = (...extra: unknown[]): Comparison<never> => {
+    warnOfExtraArguments('absent', 0, extra)
+    return this.version.eq(0)
+  }
 
-  readonly exists = (): Comparison<never> => this.version.gt(0)
+  readonly exists = (...extra: unknown[]): Comparison<never> => {
+    warnOfExtraArguments('exists', 0, extra)
+    return this.version.gt(0)
+  }
 
   #numbers(target: Target): NumberTest {
     return testsOf(this.#subject, target, (_namespace, operand: number) => parseCount(operand, target, 0))

@@ -4,6 +4,8 @@ import type { NumberCommand, TxnOperation } from '../../protocol/kv/commands.ts'
 import { readEntry } from '../../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { Bounds, Key, Namespace } from '../encoding.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
+import { warnOfUndefinedGuards } from '../mistakes/undefined-guards.ts'
 import {
   checkList,
   type IncrementOptions,
@@ -100,12 +102,13 @@ export const op = {
   put<V>(key: Key, value: V, options: OpPutOptions = {}): Op<'put', V> {
     const pack = (namespace: Namespace): TxnOperation => {
       rejectUnknownOptions(options, knownOptions.opPut)
+      warnOfUndefinedGuards('op.put', options)
       const { previous = false } = options
       const lease = leaseOf(options)
       return {
         op: 'put',
         key: namespace.toWrittenKey(key),
-        value: namespace.value(value),
+        value: namespace.valueToPut(value, 'op.put'),
         ifRevision: null,
         previous,
         ...lease
@@ -125,6 +128,7 @@ export const op = {
   delete(key: Key, options: Pick<OpPutOptions, 'previous'> = {}): Op<'delete', never> {
     const pack = (namespace: Namespace): TxnOperation => {
       rejectUnknownOptions(options, knownOptions.opDelete)
+      warnOfUndefinedGuards('op.delete', options)
       const { previous = false } = options
       return { op: 'delete', key: namespace.toStoredKey(key), ifRevision: null, previous }
     }
@@ -144,8 +148,11 @@ export const op = {
    * op.deleteRange({ prefix: 'tmp/' })
    */
   deleteRange(bounds: NamedBounds): Op<'deleteRange', never> {
-    const pack = (namespace: Namespace): TxnOperation =>
-      overParts(namespace.split(namedRange(namespace, bounds)), part => ({ op: 'deleteRange', ...part }))
+    const pack = (namespace: Namespace): TxnOperation => {
+      const range = namedRange(namespace, bounds)
+      warnOfUndefinedGuards('op.deleteRange', bounds)
+      return overParts(namespace.split(range), part => ({ op: 'deleteRange', ...part }))
+    }
     return new Op('deleteRange', pack, answer => ({ deleted: sumOf(answer) }))
   },
 
@@ -264,11 +271,26 @@ export const op = {
   txn<V>(inner: OpTxn<V>): Op<'txn', V> {
     const pack = (namespace: Namespace, depth: number): TxnOperation => {
       rejectUnknownOptions(inner, knownOptions.opTxn)
+      warnOfUndefinedGuards('op.txn', inner)
       return packTxn(partsOf(inner), namespace, depth)
     }
     return new Op('txn', pack, (answer, namespace) => readTxn(partsOf(inner), readPackedList(answer), namespace))
   }
 }
+
+checkArgumentsOf('op', op, {
+  put: 3,
+  delete: 2,
+  deleteRange: 1,
+  add: 3,
+  min: 2,
+  max: 2,
+  append: 2,
+  get: 1,
+  getRange: 1,
+  count: 1,
+  txn: 1
+})
 
 /** @throws StrettoError BAD_REQUEST */
 function partsOf({ if: compares = [], then: onTrue = [], else: onFalse = [] }: OpTxn<unknown>): TxnParts {

@@ -3,6 +3,7 @@ import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 import { encodeText } from '../encoding.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { Entry } from '../results.ts'
 import type { Watch } from './watch.ts'
 import type { Batch, Change } from './watch-options.ts'
@@ -241,6 +242,8 @@ export class LiveMirror<V> implements Mirror<V> {
     if (this.#entries.delete(key)) this.#keys.splice(lowerBound(this.#keys, key), 1)
   }
 }
+
+checkArgumentsOf('mirror', LiveMirror.prototype, { get: 1, entries: 1, on: 2, off: 2, close: 0 })
 
 function printFailure(error: unknown): void {
   printFailureOf('a listener of a mirror')(error)

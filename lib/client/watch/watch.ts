@@ -4,6 +4,7 @@ import { Queue } from '../../base/queue.ts'
 import { PendingCall } from '../core/call.ts'
 import { type AsyncItems, QueuedIterator } from '../core/queued-iterator.ts'
 import { type Namespace, UndecodableValue, undecodableError } from '../encoding.ts'
+import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { ReceivedChanges } from './received-changes.ts'
 import { type Mark, type Subscriber, Subscription, type SubscriptionOwner } from './subscription.ts'
 import type { Batch, Change, WatchSettings } from './watch-options.ts'
@@ -135,6 +136,8 @@ export class WatchStream extends QueuedIterator implements Subscriber, AsyncItem
     this.subscription.leave(this)
   }
 }
+
+checkArgumentsOf('watch', WatchStream.prototype, { ready: 0 })
 
 function endedError(): StrettoError {
   return new StrettoError('STOPPED', 'the watch has ended', { fate: 'not-applied' })

@@ -1,6 +1,7 @@
 // Streams the records of a query at one revision. It asks for the next ones when the consumer has taken all others.
 import { PagedIterator } from '../../client/core/queued-iterator.ts'
 import type { Key } from '../../client/encoding.ts'
+import { checkArgumentsOf } from '../../client/mistakes/ignored-arguments.ts'
 import type { Range } from '../../client/read/range.ts'
 import type { Entry } from '../../client/results.ts'
 import { decodeRecords } from './decode-result.ts'
@@ -68,3 +69,5 @@ export class IndexRangeStream<V> extends PagedIterator<Entry<V>> implements Inde
     if (this.#isAsking) this.#ending.abort()
   }
 }
+
+checkArgumentsOf('range', IndexRangeStream.prototype, { toArray: 0 })

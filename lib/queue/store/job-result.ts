@@ -37,7 +37,7 @@ export function resultWrites({ id, record }: JobClaim, result: unknown, report: 
   if (resultMs === undefined) return []
   const write = { key: resultKey(id), ttl: resultMs + (rememberMs === resultMs ? resultGraceMs : 0) }
   try {
-    const value = result === undefined ? emptyValue : encodeValue(json, result)
+    const value = result === undefined ? emptyValue : encodeValue(json, result, 'queue.work')
     checkSize('result of the job', value.length, valueBytesMax)
     return [{ ...write, value }]
   } catch (cause) {

@@ -2,7 +2,7 @@
 import { compareBytes } from '../../base/bytes.ts'
 import { hasCode, refuseInput, StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
-import type { CallOptions } from '../../client/options.ts'
+import type { CallOptions, FencingRef, WriteOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import type { Transaction } from '../../client/txn/optimistic-txn.ts'
 import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
@@ -96,7 +96,7 @@ export class StagedJobs {
   static transact<T>(
     jobs: JobTable,
     body: (staged: StagedJobs) => Promise<T>,
-    options: Parameters<JobTable['store']['transact']>[1]
+    options: WriteOptions & { readonly fencing?: FencingRef }
   ): Promise<T> {
     return jobs.store.transact(
       tx => body(tx.in({ joinTransaction: attempt => new StagedJobs(jobs, attempt) })),

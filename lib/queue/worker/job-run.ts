@@ -2,6 +2,7 @@
 import { hasCode, refuseInput, StrettoError } from '../../base/errors.ts'
 import { textOfThrown } from '../../base/message-text.ts'
 import { LazySignal } from '../../client/lock/lazy-signal.ts'
+import { checkArgumentsOf } from '../../client/mistakes/ignored-arguments.ts'
 import {
   type CallOptions,
   checkFunction,
@@ -182,7 +183,7 @@ export class JobRun {
       return { kind: 'undecodable', error }
     }
     const signal = this.#signal
-    const result = await handler({
+    const job: ActiveJob<unknown> = {
       id,
       runId: runIdOf(id, record),
       plannedAt: record.plannedAt,
@@ -202,7 +203,8 @@ export class JobRun {
         if (this.#completion !== null) refuseInput('a job cannot be postponed after `complete`')
         this.#postponedTo = this.#context.jobs.now() + parseDelay(delay, 'delay')
       }
-    })
+    }
+    const result = await handler(checkArgumentsOf('job', job, { complete: 2, postpone: 1 }))
     // If `job.complete` has failed, the attempt must fail even if the handler has caught the error. Otherwise the job
     // would be completed without the handler's writes.
     await this.#completion

@@ -1,0 +1,230 @@
+// The client uses what it is given, or says once that it does not. A warning never changes what a call does.
+import { readdirSync, readFileSync } from 'node:fs'
+import { inspect } from 'node:util'
+import { runInNewContext } from 'node:vm'
+import fc from 'fast-check'
+import { t } from 'tap'
+import * as v from 'valibot'
+import { cmp, jsonClient, op } from '../../lib/client/client.ts'
+import { jsonTextOf } from '../../lib/client/encoding.ts'
+import { reportedMistakes } from '../../lib/client/mistakes/warning.ts'
+import { createCollection } from '../../lib/collection/collection.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
+import { collectionTest, errorOf } from '../helpers/sim/sim-collections.ts'
+
+const odd = (value: unknown): never => value as never
+const untyped = (target: object) => target as Record<string, (...given: unknown[]) => unknown>
+
+/** The warnings that `call` causes in a new process, one in each line. */
+async function warningsOf(warnings: string[], call: () => unknown): Promise<string> {
+  reportedMistakes.clear()
+  warnings.length = 0
+  await call()
+  return warnings.join('\n')
+}
+
+collectionTest(t, 'a write with an undefined guard is applied, and warns once', async (t, { db, warnings }) => {
+  const key = 'secret'
+  const commit = (step: unknown) => db.txn().then(odd(step)).commit()
+  const writes: readonly [call: string, guards: string, write: (options: object) => Promise<unknown>][] = [
+    ['db.put', 'ifRevision ifAbsent fencing lease', options => db.put(key, key, options)],
+    ['db.delete', 'ifRevision fencing', options => db.delete(key, options)],
+    ['db.update', 'fencing lease', options => db.update(key, () => key, options)],
+    ['db.transact', 'fencing', options => db.transact(tx => tx.delete(key), options)],
+    ['tx.put', 'ifAbsent lease', options => db.transact(tx => tx.put(key, key, options))],
+    ['txn.commit', 'fencing', options => db.txn().then(op.delete(key)).commit(options)],
+    ['op.put', 'ifRevision lease', options => commit(op.put(key, key, options))],
+    ['op.delete', 'ifRevision', options => commit(op.delete(key, options))],
+    // oxlint-disable-next-line unicorn/no-thenable -- the branch of a transaction
+    ['op.txn', 'if', options => commit(op.txn({ then: [op.delete(key)], ...options }))],
+    ['db.deleteRange', 'from to', options => db.deleteRange({ from: 's', to: 't', ...options })],
+    ['op.deleteRange', 'from to', options => commit(op.deleteRange({ from: 's', to: 't', ...options }))],
+    [
+      'collection.deleteWith',
+      'createRevision',
+      options => createCollection(db, 'sec', 'json').deleteWith('ret', [], options)
+    ]
+  ]
+  for (const [call, guards, write] of writes) {
+    for (const guard of guards.split(' ')) {
+      await db.put(key, '{}')
+      const text = await warningsOf(warnings, () => Promise.all([1, 2].map(() => write({ [guard]: undefined }))))
+      t.match(text, new RegExp(`^stretto: \`${call}\` ignores \`${guard}: undefined\`.*: pass .*$`))
+      t.notMatch(text, key)
+      t.not((await db.get(key))?.value, '{}')
+    }
+    t.equal(await warningsOf(warnings, () => write({ timeout: undefined, ttl: undefined })), '', call)
+  }
+  const withSubstitutes = async () => {
+    await db.put('a', '', { ifRevision: undefined, ifAbsent: true, lease: undefined, ttl: '1m' })
+    await db.put('b', '', { ifRevision: 0, ifAbsent: undefined })
+    await db.deleteRange({ prefix: '', from: undefined, to: undefined })
+  }
+  t.equal(await warningsOf(warnings, withSubstitutes), '')
+  t.match(
+    await warningsOf(warnings, () => db.put('a', '', { ifRevision: undefined, ifAbsent: false })),
+    'modRevision ?? 0'
+  )
+})
+
+t.test('a value warns exactly if JSON drops some of its content, at any depth', async t => {
+  const warnings: string[] = []
+  t.capture(process, 'emitWarning', (text: string) => warnings.push(text))
+  const source = '[new Map([[1, 2]]), new (class extends Set {})([1]), Promise.resolve(), { then() {} }, new Error()]'
+  const lost = [...runInNewContext(source), new Map([[1, 2]]), new Set([1]).values(), Number.NaN, Infinity, -Infinity]
+  const kept = [
+    new Date(),
+    new Date(Number.NaN),
+    Buffer.of(1),
+    Object.create(null),
+    new (class RoadMap {
+      size = 1
+    })()
+  ]
+  const { sample } = fc.letrec<{ sample: { value: unknown; isLost: boolean } }>(tie => ({
+    sample: fc.oneof(
+      { maxDepth: 5 },
+      fc.constantFrom(...lost).map(value => ({ value, isLost: true })),
+      fc.oneof(fc.jsonValue({ maxDepth: 1 }), fc.constantFrom(...kept)).map(value => ({ value, isLost: false })),
+      tie('sample').map(({ value }) => ({
+        value: Object.assign(new Map(), { toJSON: () => value && [value] }),
+        isLost: false
+      })),
+      fc.tuple(tie('sample'), tie('sample'), fc.boolean()).map(([one, other, isArray]) => ({
+        value: isArray ? [one.value, other.value] : { secret: one.value, other: other.value },
+        isLost: one.isLost || other.isLost
+      }))
+    )
+  }))
+  const property = fc.asyncProperty(sample, async ({ value, isLost }) => {
+    const text = await warningsOf(warnings, () => jsonTextOf(value, 'db.put'))
+    return (text !== '') === isLost && !text.includes('secret') && jsonTextOf(value, 'db.put') === JSON.stringify(value)
+  })
+  await t.resolves(fc.assert(property, { numRuns: 500 }))
+})
+
+collectionTest(
+  t,
+  'each call names itself for lost content, and only puts refuse a promise',
+  async (t, { db, warnings }) => {
+    const records = db.sub('r/', 'json')
+    const queue = createQueue(db, 'q')
+    const machine = jsonClient(odd({ propose: async (bytes: Uint8Array) => bytes }))
+    const writes: readonly [call: string, write: (value: unknown) => Promise<unknown>][] = [
+      ['db.put', value => records.put('k', value)],
+      ['db.put', value => records.put('k', value, {})],
+      ['tx.put', value => records.transact(tx => tx.put('k', value))],
+      ['op.put', value => records.txn().then(op.put('k', value)).commit()],
+      ['db.update', value => records.update('other', () => value)],
+      ['cmp', value => records.txn().if(cmp('k').value.eq(value)).commit()],
+      ['election.campaign', async value => (await records.election('e').campaign(value)).release()],
+      ['queue.add', value => queue.add(value)],
+      ['queue.add', value => db.transact(tx => tx.in(queue).add(value))],
+      ['queue.schedule', value => queue.schedule('s', value, { every: '1h' })],
+      ['client.propose', value => machine.propose(odd(value))]
+    ]
+    for (const [call, write] of writes) {
+      t.match(
+        await warningsOf(warnings, () => write({ tags: new Set([1]) })),
+        new RegExp(`^stretto: \`${call}\` .* Set .*$`)
+      )
+      const error = await errorOf(write(Promise.resolve(1)))
+      if (call.endsWith('.put')) t.match(error, { code: 'BAD_REQUEST', fate: 'not-applied', message: /`await` it/ })
+      else t.equal(error, null, call)
+      t.strictSame((await records.get('k'))!.value, { tags: {} })
+    }
+    const converted = Object.assign(Promise.resolve(), { toJSON: () => 1 })
+    t.equal(await warningsOf(warnings, () => records.put('k', converted)), '')
+    const { id } = await queue.add(1, { keepResult: '1m' })
+    const worker = queue.work(() => Number.NaN)
+    t.match(await warningsOf(warnings, () => queue.result(id)), /^stretto: `queue.work` turns NaN.*$/)
+    await worker.stop()
+  }
+)
+
+collectionTest(
+  t,
+  'a schema with optional fields does not hide a loss, and may convert',
+  async (t, { db, warnings }) => {
+    const settings = v.object({ theme: v.optional(v.string()) })
+    const tags = v.pipe(
+      v.union([v.set(v.string()), v.array(v.string())]),
+      v.transform(names => [...names])
+    )
+    const users = db.sub('u/', v.partial(v.object({ settings, tags })))
+    t.match(await errorOf(users.put('k', odd(Promise.resolve({})))), { code: 'BAD_REQUEST' })
+    t.match(await warningsOf(warnings, () => users.put('k', { settings: odd(Promise.resolve({})) })), 'promise')
+    t.match(await warningsOf(warnings, () => users.put('k', { settings: odd(new Map([['theme', '']])) })), 'Map')
+    for (const names of [[], ['a']])
+      t.equal(await warningsOf(warnings, () => users.put('k', { tags: new Set(names) })), '')
+  }
+)
+
+collectionTest(t, 'each method in the reference warns of a further argument', async (t, { db, warnings }) => {
+  const queue = createQueue(db, 'q')
+  const collection = createCollection(db, 'c/', 'json', { unique: { name: ['name'] } })
+  const index = collection.by.name
+  const handled: object[] = []
+  const worker = queue.work(job => void handled.push(job))
+  await queue.result((await queue.add(1)).id)
+  const owners: Record<string, object> = {
+    ...(await db.transact(tx => ({ tx, 'tx.in(queue)': tx.in(queue), 'tx.in(index)': tx.in(index) }))),
+    db,
+    op,
+    queue,
+    collection,
+    index,
+    worker,
+    job: handled[0]!,
+    'db.auth': db.auth,
+    'db.cluster': db.cluster,
+    'db.quotas': db.quotas,
+    'db.leases': db.leases,
+    group: queue.group('g'),
+    range: db.range(),
+    watch: db.watch(),
+    mirror: await db.mirror(),
+    lease: await db.lease({ ttl: '1m' }),
+    lock: await db.lock('l'),
+    semaphore: db.semaphore('s', 1),
+    election: db.election('e')
+  }
+  await worker.stop()
+  await db.close()
+  const directory = new URL('../../docs/reference/api/', import.meta.url)
+  const reference = readdirSync(directory).map(name => readFileSync(new URL(name, directory), 'utf8'))
+  const methods = [...reference.join('\n').matchAll(/^### `(.+)\.(\w+)`$/gm)].filter(([, owner]) => owner! in owners)
+  t.ok(methods.length > 130)
+  for (const [, owner, name] of methods) {
+    const call = async () => void (await Promise.resolve(untyped(owners[owner!]!)[name!]!(null, null, null, null, {})))
+    t.match(await warningsOf(warnings, () => void errorOf(call())), `\`${owner}.${name}\` ignores argument 5`)
+  }
+})
+
+collectionTest(t, 'an ignored argument names its remedy, and correct calls are silent', async (t, { db, warnings }) => {
+  const callback = (): void => {}
+  const calls: readonly [target: object, name: string, given: unknown[], text: RegExp][] = [
+    [db, 'watch', ['k', callback], /`db.watch` ignores a callback: .*`for await`$/],
+    [db, 'watch', [callback], /`for await`$/],
+    [db, 'range', [{ prefix: '' }, { limit: 1 }], /`db.range` ignores argument 2: .*options/],
+    [db, 'range', [{ prefix: '' }, 1], /argument 2/],
+    [db, 'get', ['k', {}, callback], /argument 3: use its result/],
+    [db, 'txn', [callback], /use `db.transact`$/],
+    [cmp('k'), 'exists', [false], /argument 1: remove it$/],
+    [{ cmp }, 'cmp', ['a', 'b'], /argument 2/],
+    [{ createQueue }, 'createQueue', [db, 'q', 'json', { attempts: 1 }], /argument 4/],
+    [{ createCollection }, 'createCollection', [db, 'c/', 'json', {}, {}], /argument 5/],
+    [db, 'range', [{}, undefined, null], /^$/],
+    [op, 'get', ['b', 1, ['a', 'b']], /^$/],
+    [{ cmp }, 'cmp', ['a', 0, ['a']], /^$/],
+    [db.election('e'), 'resign', ['SIGINT', 2], /^$/]
+  ]
+  for (const [target, name, given, text] of calls)
+    t.match(await warningsOf(warnings, () => void untyped(target)[name]!(...given)), text)
+})
+
+collectionTest(t, 'a printed range or watch says how to read it', async (t, { db }) => {
+  const { by } = createCollection(db, 'c/', 'json', { indexes: { name: ['name'] } })
+  for (const range of [db.range(), by.name.range()]) t.match(inspect(range), /`for await` or .*toArray\(\)/)
+  t.match(inspect(db.watch()), /`for await`]$/)
+})
