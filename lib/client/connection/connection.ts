@@ -72,6 +72,8 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   isExcess = false
   /** Until this time, in milliseconds of the Env's clock, reads that any node can answer go to other nodes. */
   avoidedUntil = 0
+  /** Until this time, the client looks for another node behind the same address, because this one keeps refusing. */
+  refusesUntil = 0
   readonly #parts: ConnectionParts
   readonly #owner: ConnectionOwner
   readonly #link: ClientLink

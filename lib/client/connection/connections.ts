@@ -7,6 +7,7 @@
 // The client starts from the caller's endpoints and learns the other members from each welcome. A slow dial is hedged
 // by dialling the next endpoint in parallel, and a failed endpoint is retried with exponential backoff and jitter. If
 // the active node knows no leader for a while, it may be partitioned from the majority, so the client tries others.
+// They may be behind the address that it already uses (`redial-schedule.ts`).
 //
 // Invariant: the first welcome fixes the cluster id, and nodes of any other cluster are rejected. Sessions, revisions
 // and leases mean nothing in another cluster, even if it answers at the same address. The only exception is the client
@@ -15,6 +16,7 @@ import type { Cancel } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { Connection, type ConnectionOwner, type ConnectionParts } from './connection.ts'
 import { backOffMsMax, backOffMsMin, type Endpoint, type Endpoints } from './endpoints.ts'
+import { RedialSchedule } from './redial-schedule.ts'
 
 /**
  * If a dial gets no welcome within this time, the client dials the next endpoint in parallel. It goes on until one
@@ -36,6 +38,8 @@ const avoidMs = 1000
 const leaderlessMs = 1000
 /** That time doubles with each attempt, at most this often: the whole cluster may be without a leader. */
 const leaderlessDoublingsMax = 4
+/** A node that keeps refusing requests counts as unusable for this time. */
+const refusingMs = 2000
 /** After this long without a connection, the client reports that its nodes now belong to another cluster. */
 const replacedMs = 3000
 /** After the computer has slept this long, the connections are replaced. */
@@ -47,6 +51,8 @@ const failuresBeforeRare = 30
 const rareMs = 60_000
 /** The reason for closing a healthy connection. */
 const notNeeded = 'no longer needed'
+/** The reason for closing a dial in favour of a new one, which says nothing about its endpoint. */
+const superseded = 'dialled again'
 const never = Infinity
 
 export interface ConnectionsOwner {
@@ -64,6 +70,7 @@ export class Connections implements ConnectionOwner {
   readonly #endpoints: Endpoints
   readonly #owner: ConnectionsOwner
   readonly #dials = new Set<Connection>()
+  readonly #redials = new RedialSchedule()
   #active: Connection | null = null
   #warm: Connection | null = null
   #leader: string | null = null
@@ -168,7 +175,11 @@ export class Connections implements ConnectionOwner {
 
   /** Closes every connection, including those that still wait for their welcome. An open client dials new ones. */
   closeEach(reason: string): void {
-    for (const connection of [...this.#dials, this.#warm, this.#active]) connection?.close(reason)
+    for (const connection of this.#all) connection?.close(reason)
+  }
+
+  get #all(): (Connection | null)[] {
+    return [...this.#dials, this.#warm, this.#active]
   }
 
   /**
@@ -190,8 +201,12 @@ export class Connections implements ConnectionOwner {
    * leader's own address is unreachable, but it may be behind one of the caller's endpoints.
    */
   reportRefusals(connection: Connection): void {
-    if (connection !== this.#active || this.#warm === null) return
     const isLeader = connection.nodeId === this.#leader
+    if (connection.endpoint.mayBeBalancer && !isLeader) {
+      connection.refusesUntil = this.#parts.env.now() + refusingMs
+      this.#parts.env.defer(() => this.#dialMissing())
+    }
+    if (connection !== this.#active || this.#warm === null) return
     this.#swap()
     this.#leader = null
     const mayFindLeader = !isLeader && this.#endpoints.all.some(({ nodeId, inUse }) => nodeId === null && !inUse)
@@ -246,9 +261,11 @@ export class Connections implements ConnectionOwner {
 
   closed(connection: Connection, reason: string): void {
     const { endpoint } = connection
-    endpoint.inUse = false
     this.#dials.delete(connection)
-    if (this.#closed) return
+    const other = this.#all.findLast(each => each !== connection && each?.endpoint === endpoint)
+    endpoint.inUse = other !== undefined
+    endpoint.nodeId = other?.welcome?.nodeId ?? endpoint.nodeId
+    if (this.#closed || reason === superseded) return
     this.#backOff(connection, reason)
     this.#parts.requests.lost(connection)
     if (connection === this.#warm) this.#warm = null
@@ -283,6 +300,7 @@ export class Connections implements ConnectionOwner {
     const { nodeId } = connection
     const isKnown = this.#active?.nodeId === nodeId || this.#warm?.nodeId === nodeId
     if (this.#active === null) this.#active = connection
+    else if (this.#isBetter(connection)) this.#activate(connection)
     else if (!isKnown && this.#warm === null) this.#warm = connection
     else if (!isKnown && (nodeId === connection.welcome!.leader || connection.isLocal)) {
       // Keep the earlier connection that goes to the local node, or else the active one.
@@ -294,6 +312,27 @@ export class Connections implements ConnectionOwner {
       return false
     }
     return true
+  }
+
+  /** The client has no node that serves. One in the process of a node reaches all members, and needs no balancer. */
+  get #needsNode(): boolean {
+    const active = this.#active
+    if (this.#parts.net.isLocal !== undefined) return false
+    // A refusal is reported only when all dials have ended.
+    if (active === null) return this.#endpoints.all.every(({ refusal }) => refusal === null)
+    return active.welcome!.leader === null || active.refusesUntil > this.#parts.env.now()
+  }
+
+  /** Whether a balancer has led to a node that should replace the active one. */
+  #isBetter({ endpoint, nodeId, welcome }: Connection): boolean {
+    return endpoint.mayBeBalancer && this.#needsNode && welcome!.leader !== null && nodeId !== this.#active!.nodeId
+  }
+
+  #activate(connection: Connection): void {
+    const former = this.#active!
+    this.#active = connection
+    if (this.#warm?.nodeId === connection.nodeId) this.#warm.close(notNeeded)
+    former.close(notNeeded)
   }
 
   #swap(): void {
@@ -332,10 +371,11 @@ export class Connections implements ConnectionOwner {
       this.#searchLeader()
       return
     }
-    let wakeAt = never
+    let wakeAt = this.#dialBalancers(now)
     const { isLocal } = this.#parts.net
     const local = isLocal && this.#endpoints.all.find(({ address }) => isLocal(address))
-    if (local !== undefined && !this.#endpoints.isNodeInUse(local)) wakeAt = this.#dialPreferred(local, now)
+    if (local !== undefined && !this.#endpoints.isNodeInUse(local))
+      wakeAt = Math.min(wakeAt, this.#dialPreferred(local, now))
     if (this.#active === null) wakeAt = Math.min(wakeAt, this.#dialFirst(now))
     else {
       const leader = this.#leader === null ? undefined : this.#endpoints.ofNode(this.#leader)
@@ -344,6 +384,22 @@ export class Connections implements ConnectionOwner {
       if (this.#warm === null && this.#dials.size === 0) wakeAt = Math.min(wakeAt, this.#dialBest(now))
     }
     this.#wakeAt(Math.min(wakeAt, this.#searchAt), now)
+  }
+
+  /** Dials the addresses behind which there may be further nodes. Returns when to try again. */
+  #dialBalancers(now: number): number {
+    const { all } = this.#endpoints
+    const needsNode = this.#needsNode
+    for (const endpoint of this.#redials.advance(all, needsNode, now, this.#parts.env)) {
+      if (!endpoint.inUse && this.#active === null) continue
+      // The oldest dial stays, because its node may only be slow.
+      const [, newer] = [...this.#dials].filter(dial => dial.endpoint === endpoint)
+      newer?.close(superseded)
+      this.#dial(endpoint)
+    }
+    // Without any connection, a balancer comes before the members' own addresses, which may all be silent.
+    const known = needsNode && this.#active === null ? all.filter(each => each.mayBeBalancer && each.hasServed) : []
+    return Math.min(this.#redials.dueAt, ...known.map(endpoint => this.#dialPreferred(endpoint, now)))
   }
 
   /**

@@ -19,7 +19,9 @@ export interface Endpoint {
   readonly scheme: 'ws' | 'wss'
   /** Given by the caller. The others follow the membership. */
   readonly given: boolean
-  /** The node at this address, once known. */
+  /** It is given and no member has reported it as its own, so each dial may reach another node. */
+  mayBeBalancer: boolean
+  /** The node that was last reached at this address. */
   nodeId: string | null
   failures: number
   /** A node has welcomed this client there. */
@@ -60,6 +62,7 @@ export function parseEndpoint(text: string, given = true, scheme?: 'ws' | 'wss')
     address,
     scheme: used,
     given,
+    mayBeBalancer: given,
     nodeId: null,
     failures: 0,
     hasServed: false,
@@ -102,6 +105,9 @@ export class Endpoints {
   learn(welcome: Welcome, from: Endpoint): void {
     from.nodeId = welcome.nodeId
     from.hasServed = true
+    for (const endpoint of this.#list) {
+      if (welcome.members.some(({ address }) => address === endpoint.text)) endpoint.mayBeBalancer = false
+    }
     if (!this.#learnsMembers) return
     this.#members = welcome.members.flatMap(({ id, address }) => {
       try {
