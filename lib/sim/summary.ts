@@ -36,6 +36,8 @@ export interface SimulateReport {
   readonly neverFired: readonly FaultClass[]
   /** The violated checks, with the seed and the command or call that repeats each. */
   readonly violations: readonly SimulateViolation[]
+  /** Likely mistakes in your machine that violate no check, such as reading the clock. They are also printed. */
+  readonly warnings: readonly string[]
   /** Hash of all runs in order, 8 hexadecimal digits: equal for equal code, options and seeds. */
   readonly digest: string
   /** An HTML page, if `trace` was set. */
@@ -69,6 +71,7 @@ export class RunSummary {
       faults,
       neverFired: [...this.#asked].filter(kind => faults[kind] === undefined),
       violations: [...this.#violations],
+      warnings: [],
       digest: (this.#digest >>> 0).toString(16).padStart(8, '0')
     }
   }

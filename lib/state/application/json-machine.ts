@@ -35,6 +35,7 @@ export interface JsonContext<Event = unknown> extends Omit<CommandContext, 'publ
 
 /** A node recognizes a machine by its identity, so one object always gets the same wrapper. */
 const wrappers = new WeakMap<JsonMachine, MemoryMachine>()
+const adapted = new WeakMap<MemoryMachine, JsonMachine>()
 
 /**
  * Adapts a machine with JSON values for `startNode` and `simulate`. Its answers are never missing.
@@ -65,6 +66,11 @@ export function setSaveListener(machine: object, listener: SaveListener): void {
   if (isJsonMachine(machine)) saveListeners.set(machine, listener)
 }
 
+/** The machine that `jsonMachine` has adapted; undefined for any other machine. */
+export function jsonRulesOf(wrapper: MemoryMachine): JsonMachine | undefined {
+  return adapted.get(wrapper)
+}
+
 function wrap(machine: JsonMachine): MemoryMachine {
   const wrapper: MemoryMachine = {
     get version() {
@@ -81,6 +87,7 @@ function wrap(machine: JsonMachine): MemoryMachine {
     load: (state, context = newestForm(machine)) => machine.load(jsonValue(state), context)
   }
   saveListeners.set(wrapper, null)
+  adapted.set(wrapper, machine)
   return wrapper
 }
 

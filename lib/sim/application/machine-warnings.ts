@@ -1,0 +1,61 @@
+// Finds mistakes in an application's machine that violate no check, because all simulated nodes make them alike.
+import { jsonValue } from '../../base/json-bytes.ts'
+import { callGuarded, catchRejection } from '../../base/process/guard.ts'
+import { outsideInputOf } from '../../base/process/outside-input.ts'
+import { type CommandContext, withRevision } from '../../state/application/command-execution.ts'
+import { jsonRulesOf } from '../../state/application/json-machine.ts'
+import type { MemoryMachine } from '../../state/application/memory-machine.ts'
+
+/** The model of a table copies its rows for each command, so a longer replay could take longer than the run. */
+const replayedMax = 5_000
+
+const ignore = (): void => {}
+
+/** Collects the warnings of all runs of a simulation, and keeps the first one of each kind. */
+export class MachineWarnings {
+  readonly #byKind = new Map<string, string>()
+  readonly #commands: (readonly [Uint8Array, CommandContext])[] = []
+
+  get texts(): readonly string[] {
+    return [...this.#byKind.values()]
+  }
+
+  noteBug(method: 'apply' | 'query', error: Error): void {
+    this.#add(`\`${method}\` has failed with a ${error.name}`, error.stack ?? error.message)
+  }
+
+  noteCommand(command: Uint8Array, context: CommandContext): void {
+    if (this.#commands.length < replayedMax)
+      this.#commands.push([command, withRevision({ ...context, publish: ignore }, context.revision)])
+  }
+
+  /** Executes the commands of the last run on a new machine. Replacing globals during the run could change it. */
+  replay(create: () => MemoryMachine): void {
+    if (this.#commands.length === 0) return
+    const machine = create()
+    const sources = outsideInputOf(() => {
+      for (const [command, context] of this.#commands.splice(0))
+        callGuarded(() => this.#apply(machine, command, context), ignore)
+    })
+    for (const source of sources)
+      this.#add(
+        `\`apply\` calls ${source}`,
+        'each node gets another value, so use `time` or put the value into the command'
+      )
+  }
+
+  #apply(machine: MemoryMachine, command: Uint8Array, context: CommandContext): void {
+    // `jsonMachine` would turn a promise into `{}`.
+    const rules = jsonRulesOf(machine)
+    const result =
+      rules === undefined
+        ? machine.apply(command, context)
+        : rules.apply(jsonValue(command), Object.assign(context, { publish: ignore }))
+    if (catchRejection(result, ignore))
+      this.#add('`apply` returns a promise', 'its results and refusals are lost, so make it synchronous')
+  }
+
+  #add(kind: string, detail: string): void {
+    if (!this.#byKind.has(kind)) this.#byKind.set(kind, `${kind}: ${detail}`)
+  }
+}

@@ -1,0 +1,61 @@
+// The simulator warns of mistakes that all nodes make alike, and still lets such runs pass.
+import { t } from 'tap'
+import {
+  type JsonMachine,
+  jsonClient,
+  jsonMachine,
+  type MemoryMachine,
+  type SimProgram,
+  simulate,
+  type TableMachine
+} from '../../lib/sim/simulate.ts'
+import { faultyTableRules } from '../helpers/machine/faulty-rules.ts'
+
+const json = (methods: Partial<JsonMachine>) => () =>
+  jsonMachine({ apply() {}, query() {}, save: () => 0, load() {}, ...methods })
+const missing = undefined as unknown as { seat: number }
+
+const cases: Record<string, readonly [() => MemoryMachine | TableMachine, RegExp | null]> = {
+  'a correct rule': [json({ apply: (_, { time, revision }) => [new Date(time), revision] }), null],
+  'a refusal': [json({ apply: () => JSON.parse(''), query: () => JSON.parse('') }), null],
+  'an async apply': [json({ apply: async () => 1 }), /^`apply` returns a promise/],
+  'Date.now()': [json({ apply: () => Date.now() > 0 }), /^`apply` calls Date\.now\(\)/],
+  'new Date()': [json({ apply: () => new Date().getTime() > 0 }), /^`apply` calls new Date\(\)/],
+  'Math.random()': [json({ apply: () => Math.random() < 1 }), /^`apply` calls Math\.random\(\)/],
+  'a TypeError in apply': [json({ apply: () => missing.seat }), /^`apply` has failed with a TypeError.*seat.*\n\s+at /],
+  'a TypeError in query': [json({ query: () => missing.seat }), /^`query` has failed with a TypeError/],
+  'a result without JSON': [json({ apply: () => 1n }), /cannot be encoded/],
+  'a wrong result of a table': [() => faultyTableRules, /returned a value of type string/],
+  'the clock in a table': [() => ({ ...faultyTableRules, apply: () => void performance.now() }), /performance\.now/]
+}
+
+const workload: SimProgram = async ({ client }) => {
+  const calls = jsonClient<JsonMachine>(client)
+  await calls.propose('string result').catch(() => {})
+  await calls.query(0).catch(() => {})
+}
+
+for (const [name, [machine, warning]] of Object.entries(cases)) {
+  t.test(name, async t => {
+    const printed = t.capture(console, 'warn', () => {})
+    const { Date: original } = globalThis
+    const check = ['linearizable', 'same-state'] as const
+    const { violations, warnings } = await simulate({
+      seeds: 2,
+      nodes: 1,
+      duration: '1s',
+      faults: [],
+      machine,
+      workload,
+      check
+    })
+    t.strictSame(violations, [])
+    t.equal(warnings.length, warning === null ? 0 : 1)
+    if (warning !== null) t.match(warnings[0], warning)
+    t.strictSame(
+      printed.args(),
+      warnings.map(text => [`simulate: ${text}`])
+    )
+    t.ok(Date === original && !Object.hasOwn(performance, 'now'), 'the globals are restored')
+  })
+}
