@@ -1,5 +1,7 @@
 // What a node does only while it leads: it advances the cluster time, and proposes the queued writes together with
 // records of its own, which end leases, raise the machine version and compare the states of the replicas.
+import { encodeProposal, recordKind } from '../protocol/record.ts'
+import type { MemberKey } from '../raft/types.ts'
 import type { StateHashExchange } from './apply/state-hash-exchange.ts'
 import type { VersionUpgrade } from './health/version-upgrade.ts'
 import type { WriteTimeline } from './health/write-timeline.ts'
@@ -25,6 +27,8 @@ export class LeaderDuties {
   #leaderTerm = 0
   /** When this leader next checks whether it must propose a version or hash record. */
   #ownRecordDueAt = 0
+  /** The voters for whose stop the cluster time has been recorded. */
+  #stopping: readonly MemberKey[] = []
 
   constructor(parts: LeaderDutiesParts) {
     this.#parts = parts
@@ -42,7 +46,7 @@ export class LeaderDuties {
     // Without a state this leader only replicates its log: it cannot know which leases or upgrades are due.
     if (raft.status.awaitsSnapshot || run.isSealed) return void proposer.propose(now)
     const expiryRecord = expiry.recordToPropose(clusterTime.advance(now))
-    const expiryIndex = proposer.propose(now, this.#ownRecord(now), expiryRecord)
+    const expiryIndex = proposer.propose(now, this.#timeRecord(now) ?? this.#ownRecord(now), expiryRecord)
     if (expiryRecord !== null) expiry.proposed(expiryIndex)
     if (proposer.mayPropose(now)) scheduleTurn()
   }
@@ -80,6 +84,19 @@ export class LeaderDuties {
     replication.onLeadershipLost()
     writeTimeline.clear()
     proposer.onLeadershipLost(env.now())
+  }
+
+  /**
+   * Cluster time is durable only in records, and any voter that stops may take the majority with it. So each stop gets
+   * a no-op. A machine with `dueAt` says when time matters to it, and `lease-expiry.ts` records it then.
+   */
+  #timeRecord(now: number): Uint8Array | null {
+    const { raft, machine } = this.#parts
+    if (machine.inner.dueAt !== undefined || !raft.status.acceptsProposals) return null
+    const health = raft.status.memberHealth(now)
+    const before = this.#stopping
+    this.#stopping = raft.status.membership.voters.filter(key => health.isStopping(key))
+    return this.#stopping.every(key => before.includes(key)) ? null : encodeProposal(recordKind.noop, new Uint8Array(0))
   }
 
   /** Returns the version or hash record that this leader must propose now, or null. */

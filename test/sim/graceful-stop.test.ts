@@ -165,3 +165,39 @@ t.test('two voters that stop wait for a learner whose answers are late', async t
   await scene.write(leader)
   t.ok(leader.node!.raft.status.membership.voters.includes(learners[0]!.key))
 })
+
+for (const [nodes, order] of [
+  [1, 'leader first'],
+  [3, 'leader first'],
+  [3, 'leader last'],
+  [3, 'together'],
+  [5, 'leader last']
+] as const) {
+  t.test(`the time of a machine survives a clean restart of ${nodes} idle nodes, ${order}`, async t => {
+    for (let seed = 1; seed <= 2; seed++) {
+      const create = () => jsonMachine({ apply: () => 0, query: () => 0, save: () => 0, load: () => {} })
+      const scene = new Scenario({ seed, nodes, machine: new MachineRecorder(create, null).make })
+      const leader = await scene.elect()
+      const all = order === 'leader last' ? [...scene.others(leader), leader] : [leader, ...scene.others(leader)]
+      let seen = 0
+      for (const group of order === 'together' ? [all] : all.map(node => [node])) {
+        const running = all.filter(node => node.processRun !== null)
+        if (running.length > nodes / 2) {
+          const current = (await scene.elect(running)).node!
+          await scene.pass(1_000)
+          const { index } = current.raft.status.last
+          await scene.pass(3_000)
+          t.equal(current.raft.status.last.index, index, 'an idle cluster writes nothing')
+          seen = current.clusterTime
+        }
+        for (const node of group) depart(node.env!, node.node!, () => node.crash('killed'))
+        await scene.until('IL5', 'they have stopped', () => group.every(node => node.processRun === null))
+      }
+      // Those that have stopped first know least.
+      const majority = all.slice(0, (nodes + 1) / 2)
+      for (const node of majority) node.start()
+      const { clusterTime } = (await scene.elect(majority)).node!
+      t.ok(seen > 3_000 && clusterTime >= seen, `${clusterTime} after ${seen}`)
+    }
+  })
+}
