@@ -97,9 +97,11 @@ export class MachineClient extends SessionClient {
    */
   events(options: EventsOptions = {}): AsyncItems<PublishedEvent> {
     this.refuseIfClosed()
-    rejectUnknownOptions(options, ['after', 'signal'])
+    rejectUnknownOptions(options, ['after', 'clusterId', 'signal'])
     const after = options.after === undefined ? null : parseCount(options.after, 'after', 0)
-    return new EventStream(this.watches, after, options.signal ?? null)
+    const { clusterId = null } = options
+    if (clusterId !== null && typeof clusterId !== 'string') refuseInput('`clusterId` must be a string')
+    return new EventStream(this.watches, after, clusterId, options.signal ?? null)
   }
 
   /**

@@ -4,6 +4,9 @@
 // Events are numbered one by one from 1 on, equally on all replicas, so that a subscriber can continue at any of them.
 // Each node keeps the latest ones in memory. The last of them are flushed as a setting of the sidecar, so that
 // subscribers can also continue after a restart. Frames and credit are those of watches (`watch-feed.ts`).
+//
+// A restored cluster uses the numbers of lost events again. It cannot skip them, because they are part of the hash. So
+// a subscriber names the cluster to which its number belongs, and continues only if the restore has kept that event.
 import { StrettoError } from '../base/errors.ts'
 import { type MsgpackValue, pack, unpack } from '../protocol/msgpack.ts'
 import type { WatchRecipient } from '../protocol/watch.ts'
@@ -12,6 +15,11 @@ import type { WatchFeed, WatchSink } from './watch-feed.ts'
 
 /** The name of the setting. Its value: msgpack [number of the last event, [event, ...]], which ends with that event. */
 export const eventsSetting = 'events'
+
+/** The name of another setting. Its value: msgpack [[id of an earlier cluster, its last restored event], ...]. */
+export const restoredEventsSetting = 'restored-events'
+/** An ephemeral cluster is restored at each cold start, so only the latest clusters are remembered. */
+const restoredClustersMax = 100
 
 /** The limits of the event log, in bytes. */
 export interface EventLimits {
@@ -44,6 +52,7 @@ export class EventLog {
   #events: Uint8Array[] = []
   #bytes = 0
   #page: EventPage | null = null
+  #restored: readonly (readonly [cluster: string, last: number])[] = []
 
   constructor(limits: EventLimits = eventLimits) {
     this.#limits = limits
@@ -112,6 +121,22 @@ export class EventLog {
     for (const event of events as readonly Uint8Array[]) this.#append(new Uint8Array(event))
   }
 
+  /** The events so far come from this earlier cluster. Returns the value of the setting. */
+  endCluster(cluster: string): Uint8Array {
+    this.#restored = [...this.#restored, [cluster, this.#last] as const].slice(-restoredClustersMax)
+    return pack(this.#restored)
+  }
+
+  /** Takes the last value of `endCluster`. */
+  restoreClusters(setting: Uint8Array | undefined): void {
+    if (setting !== undefined) this.#restored = unpack(setting) as [string, number][]
+  }
+
+  /** The number up to which this log is known to have the same events as that of another cluster. */
+  lastSharedWith(cluster: string): number {
+    return this.#restored.find(([id]) => id === cluster)?.[1] ?? 0
+  }
+
   #append(event: Uint8Array): void {
     this.#events.push(event)
     this.#bytes += eventCost + event.length
@@ -152,9 +177,14 @@ class EventFeed implements WatchFeed {
     return this.#subscribers.size
   }
 
-  /** @param request - Msgpack [number of the last event that the client has | null]. */
+  /** @param request - Msgpack [number of the last event that the client has | null, its cluster if another one?]. */
   begin(number: number, request: Uint8Array, credit: number): void {
-    const position = readAfter(request) ?? this.#log.last
+    const [after, cluster] = readCursor(request)
+    const position = after ?? this.#log.last
+    if (cluster !== undefined && position > this.#log.lastSharedWith(cluster)) {
+      const text = `event ${position} is from another cluster, and no restore is known to have kept it: read the state again`
+      throw new StrettoError('FUTURE_REVISION', text)
+    }
     if (position > this.#log.last) {
       const text = `there is no event ${position} yet, only ${this.#log.last}: \`after\` is from another cluster`
       throw new StrettoError('FUTURE_REVISION', text)
@@ -210,9 +240,10 @@ class EventFeed implements WatchFeed {
 }
 
 /** @throws StrettoError BAD_REQUEST */
-function readAfter(request: Uint8Array): number | null {
+function readCursor(request: Uint8Array): readonly [after: number | null, cluster: string | undefined] {
   const value = unpack(request)
-  const after = Array.isArray(value) && value.length === 1 ? (value[0] as MsgpackValue) : undefined
-  if (after === null || (typeof after === 'number' && Number.isSafeInteger(after) && after >= 0)) return after
+  const [after, cluster] = Array.isArray(value) && value.length <= 2 ? (value as readonly MsgpackValue[]) : []
+  const isPosition = after === null || (typeof after === 'number' && Number.isSafeInteger(after) && after >= 0)
+  if (isPosition && (cluster === undefined || typeof cluster === 'string')) return [after, cluster]
   throw new StrettoError('BAD_REQUEST', 'a malformed subscription to events')
 }

@@ -1,17 +1,20 @@
 // What the caller and the log learn of each way in which a command of an application's machine can end.
+import { join } from 'node:path'
 import { type Test, t } from 'tap'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { asStrettoError } from '../../lib/base/errors.ts'
 import type { ApplicationMachine } from '../../lib/embedded/application-machine.ts'
 import { jsonClient, jsonMachine, startNode } from '../../lib/embedded/embed.ts'
 import { machineBugWarning } from '../../lib/embedded/machine-bug-warning.ts'
 import { connectMachine } from '../../lib/index.ts'
 import { silentLog } from '../../lib/node/run/log.ts'
+import { runCommand } from '../helpers/cluster/run-command.ts'
 import { endings, FaultyJsonRules, faultyTableRules, jsonEndings } from '../helpers/machine/faulty-rules.ts'
 
-async function start(t: Test, machine: ApplicationMachine, dataDir = t.testdir({})) {
+async function start(t: Test, machine: ApplicationMachine, dataDir = t.testdir({}), listen = '127.0.0.1:0') {
   const bugs: string[] = []
   const warn = (_: object, text: string): void => void (text.includes('failed in the state machine') && bugs.push(text))
-  const node = await startNode({ listen: '127.0.0.1:0', ballast: '0', dataDir, machine, log: { ...silentLog, warn } })
+  const node = await startNode({ id: 'n1', listen, ballast: '0', dataDir, machine, log: { ...silentLog, warn } })
   const connect = () => {
     const client = connectMachine([node.address], { timeout: '1m' })
     t.teardown(() => client.close())
@@ -87,5 +90,39 @@ t.test('a bug in every command is logged five times a minute', async t => {
   t.strictSame(
     lines,
     [0, 1, 2, 3, 4, 60].map(index => ({ event: 'machine', index, suppressed: index === 60 ? 55 : 0 }))
+  )
+})
+
+t.test('after a restore, a consumer with a cursor misses no event silently', async t => {
+  const directory = t.testdir({})
+  const [backup, restored] = [join(directory, 'backup'), join(directory, 'restored')]
+  const { node, connect } = await start(t, faultyTableRules, join(directory, 'old'))
+  const old = connect()
+  await old.propose('"saved"')
+  t.match(await runCommand(['snapshot', 'save', backup, '--endpoints', node.address]), { code: 0 })
+  await old.propose('"lost"')
+  const clusterId = old.clusterId!
+  t.strictSame((await jsonClient(old).events({ after: 1, clusterId }).next()).value, { index: 2, event: 'lost' })
+  await node.stop()
+
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`
+  t.match(await runCommand(['snapshot', 'restore', backup, '--data-dir', restored, '--cluster', `n1=${listen}`]), {
+    code: 0
+  })
+  const first = await start(t, faultyTableRules, restored, listen)
+  const client = jsonClient<FaultyJsonRules>(first.connect())
+  const onlyNew = client.events({ clusterId })
+  await client.propose('answer')
+  await t.rejects(client.events({ after: 2, clusterId }).next(), { code: 'FUTURE_REVISION' })
+  t.throws(() => client.events({ after: 2, clusterId: 7 as never }), { code: 'BAD_REQUEST' })
+  const resumed = client.events({ after: 1, clusterId })
+  for (const events of [resumed, onlyNew]) t.strictSame((await events.next()).value, { index: 2, event: 'answer' })
+  await first.node.stop()
+  await start(t, faultyTableRules, restored, listen)
+  await client.propose('answer')
+  t.strictSame(
+    (await resumed.next()).value,
+    { index: 3, event: 'answer' },
+    'its position now belongs to the new cluster'
   )
 })

@@ -3,6 +3,7 @@ import { t } from 'tap'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { pack, unpack } from '../../lib/protocol/msgpack.ts'
 import type { CommandContext } from '../../lib/state/application/command-execution.ts'
+import { withClusterOrigin } from '../../lib/state/cluster-origin.ts'
 import { EventLog, eventLimits } from '../../lib/state/event-log.ts'
 import type { WatchFeed, WatchSink } from '../../lib/state/watch-feed.ts'
 import {
@@ -22,9 +23,9 @@ class Subscriber implements WatchSink {
   readonly seen: string[] = []
   readonly feed: WatchFeed
 
-  constructor(events: Pick<EventLog, 'feed'>, after: number | null, credit = 1_000_000) {
+  constructor(events: Pick<EventLog, 'feed'>, after: number | null, credit = 1_000_000, ...cluster: string[]) {
     this.feed = events.feed(this)
-    this.feed.begin(7, pack([after]), credit)
+    this.feed.begin(7, pack([after, ...cluster]), credit)
   }
 
   events(last: number, changes: Uint8Array, receivers: readonly { readonly number: number }[]): void {
@@ -147,4 +148,30 @@ t.test('events that left the memory are COMPACTED, and only the last ones are fl
   t.same(new Subscriber(next, 98).seen, ['from 98', '99:99', '100:100'])
   t.same(new Subscriber(next, 90).seen, ['from 90', 'COMPACTED'])
   t.end()
+})
+
+t.test('a cursor of an earlier cluster continues only up to its last restored event', async t => {
+  const { replica, log } = speakers()
+  let serial = 1
+  const record = (words: string) => commandProposal({ session: sessionOf(1, 1), serial: serial++, commands: [words] })
+  // Each restore ends with a record that the new cluster executes together with its own first one.
+  for (const cluster of ['a', 'b']) {
+    const { settings, applied } = replica.machine
+    const origin = { cluster, index: applied.index + 1, replaces: [] }
+    for (const [name, value] of withClusterOrigin(settings, origin)) settings.set(name, value)
+    replica.flush()
+    replica.restart()
+    replica.apply(log.cut(1000, record('old old'), record('new')))
+  }
+  for (const [cluster, last] of [
+    ['a', 2],
+    ['b', 5],
+    ['unrelated', 0]
+  ] as const) {
+    const subscribe = (after: number) => new Subscriber(replica.machine.events, after, undefined, cluster).seen
+    t.equal(subscribe(last)[1], last === 0 ? '1:old' : `${last + 1}:new`)
+    t.throws(() => subscribe(last + 1), { code: 'FUTURE_REVISION' })
+    replica.flush()
+    replica.restart()
+  }
 })

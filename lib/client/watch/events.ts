@@ -23,6 +23,11 @@ export interface EventsOptions {
    * @defaultValue the events of later commands
    */
   readonly after?: number | undefined
+  /**
+   * The id of the cluster to which `after` belongs. Another cluster continues only if it was restored with that event,
+   * and otherwise ends the iteration with FUTURE_REVISION.
+   */
+  readonly clusterId?: string | undefined
   /** Ends the iteration. */
   readonly signal?: AbortSignal | undefined
 }
@@ -32,9 +37,14 @@ export class EventStream extends PagedIterator<PublishedEvent> implements AsyncI
   readonly #subscription: EventSubscription
 
   /** @param after - Null for new events. */
-  constructor(subscriptions: SubscriptionOwner, after: number | null, signal: AbortSignal | null) {
+  constructor(
+    subscriptions: SubscriptionOwner,
+    after: number | null,
+    clusterId: string | null,
+    signal: AbortSignal | null
+  ) {
     super(signal)
-    this.#subscription = new EventSubscription(subscriptions, after, this)
+    this.#subscription = new EventSubscription(subscriptions, after, clusterId, this)
     if (this.listenToSignal()) subscriptions.start(this.#subscription)
   }
 
@@ -60,10 +70,13 @@ export class EventStream extends PagedIterator<PublishedEvent> implements AsyncI
 class EventSubscription extends SubscriptionRequest {
   readonly initial = false
   readonly #stream: EventStream
+  /** The cluster to which the position belongs; null if unknown. */
+  #clusterId: string | null
 
-  constructor(owner: SubscriptionOwner, after: number | null, stream: EventStream) {
+  constructor(owner: SubscriptionOwner, after: number | null, clusterId: string | null, stream: EventStream) {
     super(owner, after)
     this.#stream = stream
+    this.#clusterId = after === null ? null : clusterId
   }
 
   received(last: number, events: readonly Uint8Array[], bytes: number, from: Connection): void {
@@ -81,7 +94,9 @@ class EventSubscription extends SubscriptionRequest {
   }
 
   protected override transmit(connection: Connection): void {
-    const body = pack([this.revision])
+    // Nodes up to 0.7.0 refuse the second field, so it is sent only where it matters.
+    const isForeign = this.#clusterId !== null && this.#clusterId !== connection.welcome!.clusterId
+    const body = pack(isForeign ? [this.revision, this.#clusterId] : [this.revision])
     // `fresh`: the node first reaches the state of the call, so that it knows all events that any node has sent.
     connection.send(writeWatch({ number: this.number, fresh: true, credit: this.grant(), body }))
   }
@@ -92,6 +107,7 @@ class EventSubscription extends SubscriptionRequest {
 
   #answered(index: number): void {
     this.revision = index
+    this.#clusterId = this.connection!.welcome!.clusterId
     this.accepted()
   }
 }
