@@ -5,10 +5,12 @@ import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { t } from 'tap'
 import * as v from 'valibot'
-import { cmp, jsonClient, op } from '../../lib/client/client.ts'
+import { cmp, connect, connectMachine, jsonClient, op } from '../../lib/client/client.ts'
 import { jsonTextOf } from '../../lib/client/encoding.ts'
+import { MachineClient } from '../../lib/client/machine-client.ts'
 import { reportedMistakes } from '../../lib/client/mistakes/warning.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
+import { EmbeddedNode } from '../../lib/embedded/node.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { collectionTest, errorOf } from '../helpers/sim/sim-collections.ts'
 
@@ -193,7 +195,9 @@ collectionTest(t, 'each method in the reference warns of a further argument', as
   await db.close()
   const directory = new URL('../../docs/reference/api/', import.meta.url)
   const reference = readdirSync(directory).map(name => readFileSync(new URL(name, directory), 'utf8'))
-  const methods = [...reference.join('\n').matchAll(/^### `(.+)\.(\w+)`$/gm)].filter(([, owner]) => owner! in owners)
+  const methods = [...reference.join('\n').matchAll(/^### `(.+)\.(\w+)`$/gm)].filter(([, owner]) =>
+    Object.hasOwn(owners, owner!)
+  )
   t.ok(methods.length > 130)
   for (const [, owner, name] of methods) {
     const call = async () => void (await Promise.resolve(untyped(owners[owner!]!)[name!]!(null, null, null, null, {})))
@@ -221,6 +225,19 @@ collectionTest(t, 'an ignored argument names its remedy, and correct calls are s
   ]
   for (const [target, name, given, text] of calls)
     t.match(await warningsOf(warnings, () => void untyped(target)[name]!(...given)), text)
+})
+
+t.test('the calls of machines and the functions that connect warn before they check their arguments', async t => {
+  const warnings: string[] = []
+  t.capture(process, 'emitWarning', (text: string) => warnings.push(text))
+  const machines = [EmbeddedNode.prototype, MachineClient.prototype, jsonClient(odd({}))]
+  const calls = machines.flatMap(machine =>
+    ['propose', 'query', 'events'].map(name => [name, untyped(machine)[name]!] as const)
+  )
+  for (const [name, method] of [...calls, ...Object.entries(untyped({ connect, connectMachine }))]) {
+    const call = async () => await method([], {}, {})
+    t.match(await warningsOf(warnings, () => t.rejects(call())), `${name}\` ignores argument`)
+  }
 })
 
 collectionTest(t, 'a printed range or watch says how to read it', async (t, { db }) => {
