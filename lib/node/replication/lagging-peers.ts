@@ -1,9 +1,11 @@
-// Chooses the peers that get a snapshot although the log has their entries, because that is much cheaper.
+// Chooses the peers that get a snapshot although the log has their entries: because that is much cheaper, or
+// because a new member could reach another state by replaying them.
 //
 // The choice is made when the leader has found where the log of a peer ends, before it sends any entry. The Raft core
 // knows nothing of it: the peer gets only heartbeats until it restarts with the snapshot. So whenever a snapshot fails,
 // the leader can simply continue with the log.
 import type { MemberKey } from '../../raft/types.ts'
+import type { StateMachine } from '../../state/state-machine.ts'
 import type { NodeContext } from '../node-run.ts'
 
 type LaggingPeersParts = Pick<NodeContext, 'raft' | 'log' | 'machine' | 'transport' | 'limits'>
@@ -19,6 +21,14 @@ interface Choice {
 const advantageMin = 1.5
 /** Receiving and applying a record takes about as long as installing this much state. */
 const stateBytesPerRecord = 1_024
+
+/**
+ * The initial state or the rules of an application's machine may have changed since the log was written, so a new
+ * member should not replay it. A machine that reads its history from the log, as the key-value store does, needs it.
+ */
+export function joinsBySnapshot(machine: StateMachine): boolean {
+  return machine.attachLog === undefined
+}
 
 /** The choices of one leader in one term. */
 export class LaggingPeers {
@@ -45,6 +55,16 @@ export class LaggingPeers {
     else this.#choices.delete(peer)
   }
 
+  /**
+   * Whether the peer gets a snapshot at any cost. A member joins as a learner, and stays one while its log is empty. So
+   * no commit waits for this snapshot, and the founders get none.
+   */
+  needsFirstState(peer: MemberKey): boolean {
+    const { raft, machine } = this.#parts
+    const { status } = raft
+    return joinsBySnapshot(machine.inner) && status.match(peer) === 0 && status.membership.learners.includes(peer)
+  }
+
   /** Whether a state of this size, with the recent log, is much cheaper than the entries that the peer lacks. */
   isCheaper(peer: MemberKey, stateBytes: number): boolean {
     const { raft, log, limits } = this.#parts
@@ -65,12 +85,14 @@ export class LaggingPeers {
 
   #prefersSnapshot(peer: MemberKey): boolean {
     const { raft, log, machine, transport } = this.#parts
+    if (transport.takesRecentLog?.(peer) !== true) return false
+    if (this.needsFirstState(peer)) return true
     const { commit, awaitsSnapshot } = raft.status
     const match = raft.status.match(peer)
     // A snapshot costs the peer its history, so one that has more than it lacks keeps it.
     if (match - log.base.index >= commit - match) return false
     // A state beyond the commit index cannot be offered, and the commit may be waiting for this peer.
-    if (awaitsSnapshot || machine.applied.index > commit || transport.takesRecentLog?.(peer) !== true) return false
+    if (awaitsSnapshot || machine.applied.index > commit) return false
     // The log alone often decides, and the estimate may have to read from the disk.
     if (!this.isCheaper(peer, 0)) return false
     const stateBytes = machine.inner.estimateSnapshotBytes?.() ?? null

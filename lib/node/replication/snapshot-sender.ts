@@ -1,5 +1,5 @@
-// Sends a snapshot to a follower that needs compacted entries or is far behind: to one follower at a time, at a limited
-// rate.
+// Sends a snapshot to a follower that needs compacted entries, is far behind or is new: to one follower at a time, at a
+// limited rate.
 
 import { readU64 } from '../../base/bytes.ts'
 import { isCorruption, isDataLoss } from '../../base/data-loss.ts'
@@ -219,8 +219,9 @@ export class SnapshotSender {
   }
 
   #freeze(): void {
-    const { machine, env, raft } = this.#parts
-    if (this.#freezing) return
+    const { machine, env, raft, lagging } = this.#parts
+    // A leader that has just restarted may have nothing to save yet.
+    if (this.#freezing || (machine.applied.index === 0 && lagging.needsFirstState(this.#peer!))) return
     if (env.now() < this.#freezeAt || raft.status.awaitsSnapshot) return this.#useLog()
     this.#freezing = true
     const taken: Done<SnapshotSource | null> = (error, source) => {
@@ -305,6 +306,7 @@ export class SnapshotSender {
   /** Whether the transfer may begin to a peer that could have the log instead. If it never may, the peer gets that. */
   #mayReplaceLog({ meta, stateBytes, base }: FrozenSnapshot, peer: MemberKey): boolean {
     const { raft, lagging, backedUpTo } = this.#parts
+    if (lagging.needsFirstState(peer)) return true
     const hasHistory = meta.recentLogBytes !== undefined
     if (!hasHistory || base <= raft.status.match(peer) || !lagging.isCheaper(peer, stateBytes)) lagging.useLog(peer)
     // The peer may be the next leader, and could not continue a backup that ends before its log.

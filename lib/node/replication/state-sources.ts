@@ -10,6 +10,7 @@ import type { RecentLog } from '../../protocol/recent-log.ts'
 import type { Block, Index, LogStart } from '../../raft/types.ts'
 import type { NodeParts } from '../node-parts.ts'
 import type { NodeContext } from '../node-run.ts'
+import { joinsBySnapshot } from './lagging-peers.ts'
 import { RepairRequests, type RepairRequestsParts } from './repair-requests.ts'
 import { SnapshotReceiver } from './snapshot-receiver.ts'
 import { pinForSnapshot } from './snapshot-sender.ts'
@@ -23,6 +24,10 @@ interface StateSourcesParts
   readonly end: () => void
 }
 
+const replayText =
+  'this new member replays the whole log, because it has no usable snapshot from its leader: if the initial state or ' +
+  'a rule of the machine has changed, its state differs, so replace it again once all nodes run the same release'
+
 /** The ways in which a node obtains a new state, and the switch to that state. */
 export class StateSources {
   readonly receiver: SnapshotReceiver
@@ -31,9 +36,15 @@ export class StateSources {
   readonly #parts: StateSourcesParts
   #ended = false
   #isInstalling = false
+  /** This node has joined a cluster, and has neither installed a snapshot nor applied a record. */
+  #awaitsFirstState: boolean
 
   constructor(parts: StateSourcesParts) {
     this.#parts = parts
+    const { raft, log, machine } = parts
+    // The log of a founder begins with the members.
+    const hasJoined = log.base.index === 0 && raft.membershipAt(0).members.length === 0
+    this.#awaitsFirstState = hasJoined && machine.applied.index === 0 && joinsBySnapshot(machine.inner)
     let number = parts.stateNumber
     const newStateNumber = (): number => ++number
     const { createSnapshotTarget, hasSpaceFor = () => true, warn, run } = parts
@@ -41,7 +52,7 @@ export class StateSources {
     const install = run.whileRunning((base: LogStart) => this.#install(base))
     this.receiver = new SnapshotReceiver({ newStateNumber, createSnapshotTarget, hasSpaceFor, received, warn })
     this.requests = new RepairRequests(parts)
-    parts.machine.inner.connect?.(this.requests)
+    machine.inner.connect?.(this.requests)
     const canRepair = (): boolean => this.requests.helpers.length > 0
     const isOnlyReplica = (): boolean => this.requests.none
     this.repair = new StateRepair({ ...parts, newStateNumber, install, canRepair, isOnlyReplica })
@@ -71,6 +82,10 @@ export class StateSources {
     // The entries have come from another leader instead, or the state has been repaired.
     if (meta !== null && !this.#needsSnapshot(meta.last.index)) this.receiver.discard()
     this.repair.advance(now)
+    if (this.#awaitsFirstState && this.#parts.machine.applied.index > 0) {
+      this.#awaitsFirstState = false
+      this.#parts.warn(replayText, { event: 'machine' })
+    }
   }
 
   /** Removes a partly received or partly built state, after the end of the run. */

@@ -223,7 +223,8 @@ class MemoryMachineAdapter implements StateMachine {
 
   restore(): SnapshotSink {
     const refusalOf = (bytes: Uint8Array): StrettoError | null => unknownFormError(bytes, this.versionMax)
-    return new InMemorySnapshotSink({ stateFile: this.#stateFile, env: this.#env, read: readSaved, refusalOf })
+    const load = this.#load.bind(this)
+    return new InMemorySnapshotSink({ stateFile: this.#stateFile, env: this.#env, read: readSaved, refusalOf, load })
   }
 
   compacted(): void {

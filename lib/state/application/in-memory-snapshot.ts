@@ -114,13 +114,15 @@ interface InMemorySnapshotSinkParts {
   readonly read: (bytes: Uint8Array) => SavedMachine | null
   /** Why the machine cannot use a state that begins with these bytes; null if nothing shows that. */
   readonly refusalOf: (bytes: Uint8Array) => StrettoError | null
+  /** Tries to load the complete state. A node that had installed one which fails here could not start again. */
+  readonly load: (bytes: Uint8Array, saved: SavedMachine) => Error | null
 }
 
 /** Collects a snapshot in memory and saves it when it is complete. */
 export class InMemorySnapshotSink implements SnapshotSink {
   readonly #parts: InMemorySnapshotSinkParts
   #pieces: Uint8Array[] = []
-  #fault: StrettoError | null = null
+  #fault: Error | null = null
 
   constructor(parts: InMemorySnapshotSinkParts) {
     this.#parts = parts
@@ -149,13 +151,13 @@ export class InMemorySnapshotSink implements SnapshotSink {
       const bytes = stream.subarray(headerAt.saved)
       const saved = crc === readU32(stream, headerAt.crc) ? this.#parts.read(bytes) : null
       if (saved === null) return this.#refuse(invalidSnapshotError(), done)
-      const refusal = this.#parts.refusalOf(bytes)
+      const refusal = this.#parts.refusalOf(bytes) ?? this.#parts.load(bytes, saved)
       if (refusal !== null) return this.#refuse(refusal, done)
       this.#parts.stateFile.save([bytes], error => done(error, saved))
     })
   }
 
-  #refuse(fault: StrettoError, done: Done<SavedMachine>): void {
+  #refuse(fault: Error, done: Done<SavedMachine>): void {
     this.#fault = fault
     this.#parts.env.defer(() => done(fault, { last: logOrigin, sidecar: noBytes }))
   }
