@@ -46,7 +46,7 @@ void t.test('every limit of descriptors leaves room for files, peers and probes'
   t.strictSame(wrong, [])
 })
 
-void t.test('connections are admitted exactly up to the limits, and admitted ones stay open', async t => {
+void t.test('connections are admitted exactly up to the limits, and only borrowers lose their room', async t => {
   const step = fc.record({
     action: fc.constantFrom('connect', 'connect', 'admit', 'admit', 'close', 'wait'),
     kind: fc.constantFrom('link', 'http', 'membership', 'peer'),
@@ -70,9 +70,12 @@ void t.test('connections are admitted exactly up to the limits, and admitted one
       } else if (action === 'wait') advance(choice * 200)
       else if (socket.isOpen) {
         const kind = admitted.get(socket) ?? drawn
-        const hasRoom = [...admitted].filter(([other, its]) => other !== socket && its === kind).length < limits[kind]
+        const ofKind = (wanted: ConnectionKind) => sockets.filter(each => admitted.get(each) === wanted)
+        const unused = (): number => limits.link + limits.http - ofKind('link').length - ofKind('http').length
+        const hasRoom = admitted.has(socket) || ofKind(kind).length < limits[kind] || (kind === 'http' && unused() > 0)
         if ((table.admit(socket, kind) === null) !== hasRoom) return false
         if (hasRoom) admitted.set(socket, kind)
+        if (unused() < 0) admitted.delete(ofKind('http').at(-1)!)
       }
       return [...admitted.keys()].every(({ isOpen }) => isOpen)
     })
@@ -122,6 +125,7 @@ void t.test('a burst displaces neither a connection of another host nor a probe 
 
 void t.test('only a connection of HTTP that has been idle for 10 s makes room, and only for its own kind', async t => {
   const { table, connect, advance } = createPort()
+  for (const socket of [connect(), connect()]) table.admit(socket, 'link')
   const [probe, busy, idle] = [connect(), connect(), connect()]
   for (const socket of [busy, idle]) table.admit(socket, 'http')
   for (const socket of [probe, busy, idle]) table.beginRequest(socket)()
@@ -133,6 +137,41 @@ void t.test('only a connection of HTTP that has been idle for 10 s makes room, a
   advance(1)
   t.strictSame((['peer', 'peer', 'http', 'http'] as const).map(isAdmitted), [true, false, true, false])
   t.strictSame([probe.isOpen, busy.isOpen, idle.isOpen], [true, true, false])
+})
+
+void t.test('HTTP returns borrowed room: first an idle connection, then the newest, each after a second', async t => {
+  const { table, lines, connect, advance } = createPort()
+  const sockets = Array.from({ length: 4 }, () => connect())
+  const open = (): number[] => sockets.flatMap(({ isOpen }, at) => (isOpen ? [at] : []))
+  for (const socket of sockets) t.equal(table.admit(socket, 'http'), null)
+  table.beginRequest(sockets[1]!)()
+  t.equal(table.admit(connect(), 'link'), null)
+  t.strictSame(lines, [], 'the end of an idle connection is no reason for a warning')
+  t.equal(table.admit(connect(), 'link'), null)
+  t.match(lines, [{ kind: 'http', limit: 2 }])
+  advance(999)
+  t.strictSame(open(), [0, 1, 2, 3], 'responses can still be sent')
+  t.match(table.admit(sockets[3]!, 'http'), 'it has 2 connections', 'a further request is refused')
+  advance(1)
+  t.strictSame(open(), [0, 2])
+})
+
+void t.test('connections that have lost their room do not displace peers and probes', async t => {
+  const { table, connect } = createPort()
+  for (const kind of ['http', 'http', 'http', 'http', 'link', 'link'] as const) table.admit(connect(), kind)
+  t.ok(Array.from({ length: 4 }, () => connect()).every(({ isOpen }) => isOpen))
+})
+
+void t.test('an idle pool in borrowed room locks other clients of HTTP out for only a second', async t => {
+  const { table, connect, advance } = createPort()
+  for (const socket of Array.from({ length: 4 }, () => connect())) {
+    table.admit(socket, 'http')
+    table.beginRequest(socket)()
+  }
+  advance(999)
+  t.match(table.admit(connect(), 'http'), 'it has 4 connections')
+  advance(1)
+  t.equal(table.admit(connect(), 'http'), null)
 })
 
 void t.test('refused connections are closed after a second, and logged once a minute', async t => {

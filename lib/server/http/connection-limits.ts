@@ -4,7 +4,7 @@
 export interface ConnectionLimits {
   /** The WebSockets of stretto's clients. */
   readonly link: number
-  /** Clients of HTTP and of etcd's API. */
+  /** Clients of HTTP and of etcd's API. They can also borrow the room that `link` does not use. */
   readonly http: number
   /** Other nodes that connect as clients, for example to join, and the commands that manage the members. */
   readonly membership: number

@@ -3,10 +3,13 @@
 // Only a request shows whether a connection is from a client, a peer or a probe. So the port accepts every connection,
 // and the first request of a client or a peer asks for its admission. Probes need none. These rules hold:
 //
-// - No more connections are open than the total limit, and no more are admitted than the limit of their kind.
-// - An admitted connection stays open. Only one of HTTP/1 that has long been idle makes room for a new client.
-// - At the total limit, the host with the most unadmitted connections loses its oldest one. So a host that opens many
-//   connections at the same time cannot displace the peer or the probe of another host.
+// - No more connections are open than the total limit, and each kind can always reach its own limit.
+// - Only HTTP exceeds its limit, because it needs a connection for each parallel request. It borrows the room that
+//   stretto's clients do not use, and loses a connection whenever one of them needs that room.
+// - Otherwise an admitted connection stays open. Only an idle one of HTTP/1 makes room for a new client of HTTP.
+// - At the total limit, a connection that waits to be closed goes first. If there is none, the host with the most
+//   unadmitted connections loses its oldest one. So a host that opens many connections at the same time cannot displace
+//   the peer or the probe of another host.
 import type { Socket } from 'node:net'
 import type { Cancel, Env } from '../../base/env.ts'
 import { LineLimit, type NodeLog } from '../../node/run/log.ts'
@@ -24,14 +27,14 @@ interface Connection {
   state: ConnectionKind | 'unadmitted' | 'closed'
   /** The number of its unanswered requests of HTTP/1. */
   requests: number
-  /** Set while a refused connection waits to be closed. */
-  cancelClose: Cancel | null
 }
 
 /** A connection that was used more recently may have another request on its way. */
 const idleMsMin = 10_000
-/** A refused client has this long to read the reason. */
-const refusedMs = 1_000
+/** Replaces `idleMsMin` while HTTP borrows room, so that the pool of one program does not lock out the others. */
+const borrowedIdleMsMin = 1_000
+/** A client has this long to read why it is refused, or to get its last response in borrowed room. */
+const closeAfterMs = 1_000
 const logEveryMs = 60_000
 
 const limitNames: Readonly<Record<keyof ConnectionLimits, string>> = {
@@ -54,6 +57,8 @@ export class ConnectionTable {
   readonly #unadmitted = new Map<string, Set<Connection>>()
   /** The admitted connections of HTTP/1 that have no request, in the order of these times. */
   readonly #idleSince = new Map<Connection, number>()
+  /** The connections that wait to be closed, with their timers. */
+  readonly #closing = new Map<Connection, Cancel>()
 
   constructor(env: Pick<Env, 'now' | 'after'>, log: Pick<NodeLog, 'warn'>, limits: ConnectionLimits) {
     this.#env = env
@@ -67,10 +72,10 @@ export class ConnectionTable {
     // A client can reuse its port before this process has seen the end of the previous connection.
     const previous = this.#open.get(key)
     if (previous !== undefined) this.#close(previous)
-    const connection: Connection = { key, host, socket, state: 'unadmitted', requests: 0, cancelClose: null }
+    const connection: Connection = { key, host, socket, state: 'unadmitted', requests: 0 }
     this.#open.set(key, connection)
     this.#unadmitted.set(host, (this.#unadmitted.get(host) ?? new Set<Connection>()).add(connection))
-    if (this.#open.size > this.#limits.total) this.#closeUnadmitted()
+    if (this.#open.size > this.#limits.total) this.#enforceTotal()
     return () => this.#remove(connection)
   }
 
@@ -80,13 +85,14 @@ export class ConnectionTable {
     // It has closed meanwhile, and so takes no room.
     if (connection === undefined) return null
     if (connection.state !== kind && !this.#makeRoom(kind)) {
-      connection.cancelClose ??= this.#env.after(refusedMs, () => this.#close(connection))
+      this.#closeSoon(connection)
       this.#report(kind, connection)
-      return `it has ${this.#limits[kind]} ${limitNames[kind]}, which is the limit; close some or use another node`
+      return `it has ${this.#limitOf(kind)} ${limitNames[kind]}, which is the limit; close some or use another node`
     }
     this.#uncount(connection)
     connection.state = kind
     this.#admitted[kind]++
+    if (this.#admitted.http > this.#limitOf('http')) this.#returnBorrowedRoom()
     return null
   }
 
@@ -103,17 +109,41 @@ export class ConnectionTable {
     }
   }
 
+  /** The current limit, which includes the room that HTTP can borrow. */
+  #limitOf(kind: keyof ConnectionLimits): number {
+    return this.#limits[kind] + (kind === 'http' ? this.#limits.link - this.#admitted.link : 0)
+  }
+
   #makeRoom(kind: ConnectionKind): boolean {
-    if (this.#admitted[kind] < this.#limits[kind]) return true
+    if (this.#admitted[kind] < this.#limitOf(kind)) return true
     const [idlest] = this.#idleSince
     if (kind !== 'http' || idlest === undefined) return false
     const [connection, since] = idlest
-    if (this.#env.now() - since < idleMsMin) return false
+    const isBorrowing = this.#admitted.http > this.#limits.http
+    if (this.#env.now() - since < (isBorrowing ? borrowedIdleMsMin : idleMsMin)) return false
     this.#close(connection)
     return true
   }
 
-  #closeUnadmitted(): void {
+  /** Withdraws the admission of the idlest connection of HTTP, or of the newest one if all are in use. */
+  #returnBorrowedRoom(): void {
+    const [idlest] = this.#idleSince.keys()
+    const connection = idlest ?? [...this.#open.values()].findLast(({ state }) => state === 'http')!
+    this.#uncount(connection)
+    connection.state = 'unadmitted'
+    this.#closeSoon(connection)
+    if (idlest === undefined) this.#report('http', connection)
+  }
+
+  #closeSoon(connection: Connection): void {
+    if (this.#closing.has(connection)) return
+    const cancel = this.#env.after(closeAfterMs, () => this.#close(connection))
+    this.#closing.set(connection, cancel)
+  }
+
+  #enforceTotal(): void {
+    const [closing] = this.#closing.keys()
+    if (closing !== undefined) return this.#close(closing)
     const [oldest] = [...this.#unadmitted.values()].reduce((most, each) => (each.size > most.size ? each : most))
     this.#report('total', oldest!)
     this.#close(oldest!)
@@ -135,8 +165,8 @@ export class ConnectionTable {
   /** Removes all traces of the connection's current state, before it gets another one. */
   #uncount(connection: Connection): void {
     const { state, host } = connection
-    connection.cancelClose?.()
-    connection.cancelClose = null
+    this.#closing.get(connection)?.()
+    this.#closing.delete(connection)
     this.#idleSince.delete(connection)
     if (state !== 'unadmitted' && state !== 'closed') this.#admitted[state]--
     const ofHost = this.#unadmitted.get(host)
@@ -145,7 +175,7 @@ export class ConnectionTable {
 
   #report(kind: keyof ConnectionLimits, { host }: Connection): void {
     if (!this.#lines.admits(this.#env.now())) return
-    const limit = this.#limits[kind]
+    const limit = this.#limitOf(kind)
     const advice = 'look for an application that does not close its clients, and check the limit of open files'
     this.#log.warn(
       { event: 'connections', kind, limit, address: host, suppressed: this.#lines.takeSuppressed() },
