@@ -1,7 +1,7 @@
 // The data directory as a run of a node uses it: an interface that the simulator implements with a simulated disk.
-import type { Done } from '../../base/env.ts'
+import type { Done, Env } from '../../base/env.ts'
 import type { Directory } from '../../storage/log/directory.ts'
-import type { LogLimits } from '../../storage/log/level-log.ts'
+import type { LogFileMonitor, LogLimits } from '../../storage/log/level-log.ts'
 import type { Level } from '../../storage/log/leveldb.ts'
 import type { MetadataSlots } from '../../storage/log/metadata/format.ts'
 
@@ -11,6 +11,8 @@ export interface DataDirectory {
   prepare(done: Done): void
   /** The database of the log, not yet open. */
   log(): Level
+  /** Absent if no other program can reach the files. `level` is the result of `log`. */
+  logMonitor?(level: Level, env: Env, warn: (line: string) => void): LogFileMonitor
   readonly logLimits?: LogLimits
   /** The slots of the persistent metadata: identity, term, vote and last acknowledged log id. */
   metadataSlots(): MetadataSlots

@@ -2,12 +2,14 @@
 // states in subdirectories.
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Done } from '../../base/env.ts'
+import type { Done, Env } from '../../base/env.ts'
 import { awaitReadableLog } from '../../storage/leveldb/await-readable-log.ts'
 import { createLogDatabase } from '../../storage/leveldb/create-database.ts'
+import type { LevelDatabase } from '../../storage/leveldb/level-database.ts'
+import { WriteAheadMonitor } from '../../storage/leveldb/write-ahead-monitor.ts'
 import type { Directory } from '../../storage/log/directory.ts'
 import { FileDirectory, makeDirectory } from '../../storage/log/directory.ts'
-import type { LogLimits } from '../../storage/log/level-log.ts'
+import type { LogFileMonitor, LogLimits } from '../../storage/log/level-log.ts'
 import { type Level, toCallback } from '../../storage/log/leveldb.ts'
 import { FileSlots } from '../../storage/log/metadata/file-slots.ts'
 import type { MetadataSlots } from '../../storage/log/metadata/format.ts'
@@ -44,6 +46,10 @@ export class FileDataDirectory implements DataDirectory {
       // Usually the directory exists. Opening the database reports every other error.
     }
     return createLogDatabase(path)
+  }
+
+  logMonitor(database: LevelDatabase<Uint8Array, Uint8Array>, env: Env, warn: (line: string) => void): LogFileMonitor {
+    return new WriteAheadMonitor({ env, database, warn })
   }
 
   metadataSlots(): MetadataSlots {

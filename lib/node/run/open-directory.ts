@@ -59,6 +59,7 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
   await toPromise(done => toCallback(level.open(), done)).catch((error: Error) => {
     throw toOpenError('the data directory', error)
   })
+  const fileMonitor = dataDirectory.logMonitor?.(level, env, parts.warn)
   let metadata: MetadataStore | null = null
   let state = null as OpenedState | null
   try {
@@ -108,6 +109,7 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
     }
     const log = new LevelLog({
       ...dataDirectory.logLimits,
+      fileMonitor,
       level: () => level,
       metadata: metadataStore,
       directory,
@@ -123,6 +125,7 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
       throw optionError(foreign, message => new OpenError('foreign-cluster', message))
     return { directory, metadataStore, openedLog, log, ...state! }
   } catch (error) {
+    if (fileMonitor !== undefined) await fileMonitor.stop()
     await Promise.allSettled([
       level.close(),
       metadata === null ? null : toPromise(done => metadata!.close(done)),

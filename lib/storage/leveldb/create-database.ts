@@ -2,8 +2,10 @@
 import { LevelDatabase } from './level-database.ts'
 
 /** The write buffer is large because a block of the log is large. */
+export const logWriteBufferBytes = 8_388_608
+
 export function createLogDatabase(directory: string): LevelDatabase<Uint8Array, Uint8Array> {
-  return createDatabase(directory, 8_388_608)
+  return createDatabase(directory, logWriteBufferBytes)
 }
 
 /** Opens the database of a log that no node uses while `use` runs. */

@@ -44,7 +44,16 @@ export interface LogLimits {
   readonly summary?: SummaryLimits
 }
 
+/** Watches the files of the database while the log is open. */
+export interface LogFileMonitor {
+  /** Calls `failed` if further writes would not be durable. */
+  start(failed: (error: Error) => void): void
+  /** Called after the last write. The database stays open until this has resolved. */
+  stop(): Promise<void>
+}
+
 interface LevelLogParts extends LogLimits {
+  readonly fileMonitor?: LogFileMonitor | undefined
   /** Creates the database object, not yet open; called once, by `open`. */
   readonly level: () => Level
   /** Open, and with a cluster id. The log takes ownership and closes it. */
@@ -167,6 +176,7 @@ export class LevelLog implements Log {
     this.#durable = blockIndex.tail.index
     const { tail } = blockIndex
     this.#writer.opened(logIntact, tail)
+    this.#parts.fileMonitor?.start(error => this.#fail(error))
     if (recovered.lacksSummary) this.#writeSummary()
     if (recovered.leftovers) this.#sweeper.sweep(base.index)
     const restored = {
@@ -366,7 +376,8 @@ export class LevelLog implements Log {
     if (this.#closing === null || !this.#writer.isEmpty || this.#reading > 0 || this.#sweeper.running) return
     const done = this.#closing
     this.#reading = Number.POSITIVE_INFINITY
-    toCallback(this.#level.close(), levelError => {
+    const close = (): PromiseLike<void> => this.#level.close()
+    toCallback(this.#parts.fileMonitor?.stop().then(close) ?? close(), levelError => {
       this.#metadata.close(metadataError => done(levelError ?? metadataError))
     })
   }

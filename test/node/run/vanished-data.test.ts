@@ -116,3 +116,16 @@ t.test('files that cannot be used for another reason are no vanished ones', asyn
   chmodSync(dataDir, 0o700)
   writeFileSync(join(dataDir, 'memory'), '')
 })
+
+t.test('every acknowledged key survives a clean-up of *.log files and a restart', async t => {
+  const { store, dataDir } = await startIn(t, join(directoryOf(t), 'n1'))
+  const keys = Array.from({ length: 40 }, (_, at) => `key${at}`)
+  const log = join(dataDir, 'log')
+  for (const [at, key] of keys.entries()) {
+    await store.db.put(key, key, { timeout: '1m' })
+    if (at % 15 === 0) for (const name of readdirSync(log)) if (name.endsWith('.log')) rmSync(join(log, name))
+  }
+  await store.stop()
+  const { db } = (await startIn(t, dataDir)).store
+  t.strictSame(await Promise.all(keys.map(async key => (await db.get(key, { timeout: '1m' }))?.value)), keys)
+})
