@@ -11,6 +11,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { hasFreeDescriptors } from '../base/process/free-descriptors.ts'
 import { type Guard, unguarded } from '../base/process/guard.ts'
 import type { RequestMemory } from '../base/request-memory.ts'
 import { type EtcdMethods, type Router, requestBytesMax } from './endpoint.ts'
@@ -101,6 +102,8 @@ export class EtcdApi {
   }
 
   #serve(socket: Socket): void {
+    // Node would remember a failed import until the process ends.
+    if (!this.#grpc && !hasFreeDescriptors()) return void socket.destroy()
     this.#grpc ??= import('./ports/grpc-server.ts').then(
       server =>
         new server.GrpcServer(

@@ -8,6 +8,7 @@
 // `stretto recover`, `stretto snapshot restore` and a reload need the same result, and begin no life cycle.
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { isDescriptorShortage } from '../base/descriptor-shortage.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import type { FoundMember } from '../cluster/dns/dns-members.ts'
 import { findOwnRecord, membersHere, type OwnRecordSources } from '../cluster/dns/own-record.ts'
@@ -92,8 +93,9 @@ async function heldId(dataDir: string): Promise<NodeId | undefined> {
       const content = slot === null ? null : readMetadata(slot)
       if (content !== null && content !== 'newer' && content.metadata.clusterId !== null) return content.metadata.id
     }
-  } catch {
-    // The start of the node reports it.
+  } catch (error) {
+    // The start of the node reports every lasting error.
+    if (isDescriptorShortage(error)) throw error
   }
   return undefined
 }

@@ -24,6 +24,15 @@ export function requireFreeDescriptors(): void {
   }
 }
 
+export function hasFreeDescriptors(): boolean {
+  try {
+    requireFreeDescriptors()
+    return true
+  } catch {
+    return false
+  }
+}
+
 /** Repeats `attempt` for as long as it fails for lack of descriptors. */
 export async function outlastShortage<T>(attempt: () => Promise<T>): Promise<T> {
   for (;;) {

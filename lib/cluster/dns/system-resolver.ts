@@ -6,6 +6,7 @@ import { promises as dns, type RecordWithTtl, type SrvRecord } from 'node:dns'
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
+import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 
 /** The part of a resolver of `node:dns` that is used, and the files of its machine as they are now. */
 export interface DnsResolver {
@@ -134,7 +135,8 @@ function numberOption(configuration: string, name: string): number | undefined {
 function readText(path: string): string {
   try {
     return readFileSync(path, 'utf8')
-  } catch {
+  } catch (error) {
+    if (isDescriptorShortage(error)) throw error
     return ''
   }
 }

@@ -33,6 +33,7 @@ export type LifeEvent<Run> =
   | { readonly kind: 'expelled'; readonly run: Run; readonly error: Error }
   | { readonly kind: 'closed' }
   | { readonly kind: 'space' }
+  | { readonly kind: 'descriptors' }
   /** The process was asked to end. `close` follows when the node has departed and its clients are gone. */
   | { readonly kind: 'stop'; readonly isInstallingState?: boolean }
   | { readonly kind: 'close' }
@@ -75,6 +76,8 @@ export type LifeAction<Run> =
   | { readonly kind: 'close' }
   /** Waits until the disk has free space, and reports `space`. */
   | { readonly kind: 'await-space' }
+  /** Waits until the process can open files again, and reports `descriptors`. */
+  | { readonly kind: 'await-descriptors' }
   | { readonly kind: 'log-restart'; readonly event: string; readonly text: string }
   | { readonly kind: 'log-fault'; readonly error: Error }
 

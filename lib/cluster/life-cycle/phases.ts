@@ -21,6 +21,7 @@
 
 import { BackupTakenError, clusterEndedError } from '../../backup/lease/backup-vacancy.ts'
 import { AssertionError } from '../../base/assert.ts'
+import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 import { isDiskFull } from '../../base/disk-full.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
@@ -69,8 +70,9 @@ export type Phase<Run> =
       readonly obstacle: string | null
     }
   /** The last run is being closed. The action `next` is carried out afterwards. */
-  | { readonly name: 'restarting'; readonly next: Extract<LifeAction<Run>, { kind: 'open' | 'await-space' }> }
+  | { readonly name: 'restarting'; readonly next: Extract<LifeAction<Run>, { kind: keyof typeof phasesAfterClose }> }
   | { readonly name: 'waiting-for-space' }
+  | { readonly name: 'waiting-for-descriptors' }
   | { readonly name: 'stopping'; readonly run: Run | null }
   /** `error`: null after an orderly stop. */
   | { readonly name: 'ended'; readonly error: Error | null }
@@ -92,7 +94,7 @@ export interface Life<Run> {
 
 export type Transition<Run> = readonly [Life<Run>, ...LifeAction<Run>[]]
 
-/** The node ends after this many faults within `faultWindowMs`. A full disk does not count. */
+/** The node ends after this many faults within `faultWindowMs`. A lack of space or descriptors does not count. */
 const faultsMax = 3
 const faultWindowMs = 60_000
 /** The pause before the next attempt if the disk still fails when the data is opened again. */
@@ -137,9 +139,11 @@ export function advanceLife<Run>(
       return whileServing(life, phase.run, event, now)
     case 'restarting':
       if (event.kind !== 'closed') return [life]
-      return enter(life, phase.next.kind === 'open' ? reopening : { name: 'waiting-for-space' }, phase.next)
+      return enter(life, phasesAfterClose[phase.next.kind], phase.next)
     case 'waiting-for-space':
       return event.kind === 'space' ? enter(life, reopening, { kind: 'open', afterMs: 0 }) : [life]
+    case 'waiting-for-descriptors':
+      return event.kind === 'descriptors' ? enter(life, reopening, { kind: 'open', afterMs: 0 }) : [life]
     case 'standby':
       return whileStandingBy(options, life, phase, event, now)
     case 'opening':
@@ -169,6 +173,8 @@ export function phaseReasons(options: LifeOptions, phase: Phase<unknown>): reado
       return [phase.reason]
     case 'waiting-for-space':
       return ['the disk is full, and the node is waiting for free space']
+    case 'waiting-for-descriptors':
+      return ['too many files are open, and the node is waiting for free file descriptors']
     case 'stopping':
       return ['the node stops']
     case 'ended':
@@ -179,6 +185,12 @@ export function phaseReasons(options: LifeOptions, phase: Phase<unknown>): reado
 }
 
 const reopening = { name: 'opening', isFirst: false } as const
+
+const phasesAfterClose = {
+  open: reopening,
+  'await-space': { name: 'waiting-for-space' },
+  'await-descriptors': { name: 'waiting-for-descriptors' }
+} as const
 
 function enter<Run>(life: Life<Run>, phase: Phase<Run>, ...actions: LifeAction<Run>[]): Transition<Run> {
   return [{ ...life, phase }, ...actions]
@@ -362,14 +374,20 @@ function afterFailedOpening<Run>(life: Life<Run>, error: Error, now: number): Tr
   if (error instanceof BackupTakenError)
     return enter(life, { name: 'restarting', next: { kind: 'open', afterMs: 0 } }, { kind: 'close' })
   const isPassing = phase.name === 'opening' && !phase.isFirst && error instanceof OpenError && error.fault === 'io'
-  return isPassing || isDiskFull(error) ? afterFault(life, error, now, reopenMs) : end(life, error)
+  return isPassing || waitAfter(error) !== null ? afterFault(life, error, now, reopenMs) : end(life, error)
 }
 
-/** Restarts after a fault, or ends the node after a broken invariant or too many faults. A full disk never ends it. */
+/** Returns the action that waits for the resource that was exhausted; null for any other error. */
+function waitAfter(error: Error): { readonly kind: 'await-descriptors' | 'await-space' } | null {
+  if (isDescriptorShortage(error)) return { kind: 'await-descriptors' }
+  return isDiskFull(error) ? { kind: 'await-space' } : null
+}
+
+/** Restarts after a fault, or ends the node after a broken invariant or too many faults. A shortage never ends it. */
 function afterFault<Run>(life: Life<Run>, error: Error, now: number, afterMs: number): Transition<Run> {
   const log = { kind: 'log-fault', error } as const
-  if (isDiskFull(error))
-    return enter(life, { name: 'restarting', next: { kind: 'await-space' } }, log, { kind: 'close' })
+  const next = waitAfter(error)
+  if (next !== null) return enter(life, { name: 'restarting', next }, log, { kind: 'close' })
   const { faultTimes, isTooMany } = countFault(life.faultTimes, now)
   const isFinal = error instanceof AssertionError || (error instanceof StrettoError && error.code === 'BAD_REQUEST')
   if (isFinal || isTooMany) return end(life, error, log)

@@ -11,8 +11,10 @@ export interface DataDirectory {
   prepare(done: Done): void
   /** The database of the log, not yet open. */
   log(): Level
+  /** Runs `openLog`, and rejects if the database has skipped its latest writes. Absent if it never does. */
+  guardReplay?(openLog: () => Promise<Level>): Promise<Level>
   /** Absent if no other program can reach the files. `level` is the result of `log`. */
-  logMonitor?(level: Level, env: Env, warn: (line: string) => void): LogFileMonitor
+  logMonitor?(level: Level, env: Env, warn: (line: string) => void): LogFileMonitor | undefined
   readonly logLimits?: LogLimits
   /** The slots of the persistent metadata: identity, term, vote and last acknowledged log id. */
   metadataSlots(): MetadataSlots

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { Done, Env } from '../../base/env.ts'
 import { awaitReadableLog } from '../../storage/leveldb/await-readable-log.ts'
 import { createLogDatabase } from '../../storage/leveldb/create-database.ts'
+import { guardReplay } from '../../storage/leveldb/guard-replay.ts'
 import type { LevelDatabase } from '../../storage/leveldb/level-database.ts'
 import { WriteAheadMonitor } from '../../storage/leveldb/write-ahead-monitor.ts'
 import type { Directory } from '../../storage/log/directory.ts'
@@ -16,6 +17,9 @@ import type { MetadataSlots } from '../../storage/log/metadata/format.ts'
 import type { DataDirectory } from './data-directory.ts'
 import { lostMetadataError } from './present-files.ts'
 import { removedMemberError } from './removed-member.ts'
+
+/** Windows has no limit of descriptors, and LevelDB's open files can be neither deleted nor reliably read there. */
+const isWindows = process.platform === 'win32'
 
 /** The `DataDirectory` of a real process. */
 export class FileDataDirectory implements DataDirectory {
@@ -30,11 +34,17 @@ export class FileDataDirectory implements DataDirectory {
   }
 
   prepare(done: Done): void {
-    makeDirectory(this.#path, error => {
-      const fault = error ?? removedMemberError(this.#path) ?? lostMetadataError(this.#path)
-      if (fault !== null) done(fault)
-      else toCallback(awaitReadableLog(join(this.#path, 'log')), done)
-    })
+    makeDirectory(this.#path, error => (error === null ? toCallback(this.#checkUsable(), done) : done(error)))
+  }
+
+  async #checkUsable(): Promise<void> {
+    const fault = removedMemberError(this.#path) ?? lostMetadataError(this.#path)
+    if (fault !== null) throw fault
+    await awaitReadableLog(join(this.#path, 'log'))
+  }
+
+  guardReplay(openLog: () => Promise<Level>): Promise<Level> {
+    return isWindows ? openLog() : guardReplay(join(this.#path, 'log'), openLog)
   }
 
   log(): Level {
@@ -48,8 +58,12 @@ export class FileDataDirectory implements DataDirectory {
     return createLogDatabase(path)
   }
 
-  logMonitor(database: LevelDatabase<Uint8Array, Uint8Array>, env: Env, warn: (line: string) => void): LogFileMonitor {
-    return new WriteAheadMonitor({ env, database, warn })
+  logMonitor(
+    database: LevelDatabase<Uint8Array, Uint8Array>,
+    env: Env,
+    warn: (line: string) => void
+  ): LogFileMonitor | undefined {
+    return isWindows ? undefined : new WriteAheadMonitor({ env, database, warn })
   }
 
   metadataSlots(): MetadataSlots {

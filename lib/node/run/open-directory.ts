@@ -55,10 +55,7 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
   const { env, dataDirectory, crashMarker, options } = parts
   const { directory } = dataDirectory
   await toPromise(done => dataDirectory.prepare(done))
-  const level = dataDirectory.log()
-  await toPromise(done => toCallback(level.open(), done)).catch((error: Error) => {
-    throw toOpenError('the data directory', error)
-  })
+  const level = await openLevel(parts)
   const fileMonitor = dataDirectory.logMonitor?.(level, env, parts.warn)
   let metadata: MetadataStore | null = null
   let state = null as OpenedState | null
@@ -134,6 +131,16 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
     await crashMarker?.end()
     throw error
   }
+}
+
+function openLevel({ dataDirectory }: NodeRuntimeParts): Promise<Level> {
+  const open = (): Promise<Level> => {
+    const level = dataDirectory.log()
+    return toPromise(done => toCallback(level.open(), error => done(error, level)))
+  }
+  return (dataDirectory.guardReplay?.(open) ?? open()).catch((error: Error) => {
+    throw toOpenError('the data directory', error)
+  })
 }
 
 /**

@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { type FileHandle, open, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 import type { Env } from '../../base/env.ts'
 
 const ballastBytesMax = 67_108_864
@@ -86,7 +87,11 @@ export class Ballast {
     }
     // Fails before the data directory exists, which the ballast must not create.
     await stat(this.#directory)
-    const file = await open(this.#path, 'a', 0o600)
+    const file = await open(this.#path, 'a', 0o600).catch((error: unknown) => {
+      if (!isDescriptorShortage(error)) throw error
+    })
+    // A lack of descriptors is no full disk, so the file stays, and the next attempt follows after a pause.
+    if (file === undefined) return this.#fill()
     try {
       await this.#fillFile(file)
     } finally {

@@ -1,4 +1,6 @@
 // Runs the jobs of a tree in a thread of its own, so that they do not hold up the requests of the node.
+
+import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { OwnThread } from '../../base/process/own-thread.ts'
 import { type Job, type JobResult, type JobRunner, noResult } from '../lsm/jobs.ts'
@@ -69,6 +71,8 @@ export class JobThread implements JobRunner {
   #fallBack(reason: Error): void {
     const pending = this.#pending
     if (pending === null) return
+    // That shortage passes, and the job could not open its files without a thread either.
+    if (isDescriptorShortage(reason)) return void setImmediate(() => this.#finish(reason, noResult))
     this.#pending = null
     this.#fallback = this.#parts.fallback(reason)
     this.#fallback.run(pending.job, pending.done)

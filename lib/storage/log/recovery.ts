@@ -1,5 +1,7 @@
 // Recovers a log when it is opened: reads its summary and the keys after that, verifies the blocks that the state does
 // not contain yet, rejects all from the first corrupt block on, and decides whether the rest is intact.
+
+import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 import { isDiskFull } from '../../base/disk-full.ts'
 import { type Done, failCallback } from '../../base/env.ts'
 import { readBlock } from '../../protocol/block.ts'
@@ -396,6 +398,7 @@ export function readLatestMembership(level: Level, base: LogStart, done: Done<Me
     const key = keys.pop()
     if (key === undefined) return done(null, { index: base.index, membership: base.membership })
     toCallback(level.get(key), (error, bytes) => {
+      if (isDescriptorShortage(error)) return failCallback(done, error!)
       const block = error || bytes === undefined ? null : readBlock(bytes)
       if (block === null || block.membership === null) next()
       else done(null, { index: block.first, membership: block.membership })

@@ -1,4 +1,6 @@
 // Scrubs the log: slowly reads old blocks again, to find corruption while other nodes still have the records.
+
+import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 import type { Cancel, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
@@ -27,6 +29,8 @@ export interface CorruptBlock {
 
 /** Small blocks cost more by their number than by their bytes, so the rest is longer after more than these. */
 const blocksPerRest = 512
+/** A lack of descriptors says nothing about a block, so it is read again after this time. */
+const shortageRestMs = 1_000
 const paceDefault: ScrubPace = { bytesMax: 1_048_576, restMs: 100 }
 
 /**
@@ -51,6 +55,7 @@ export function scrub(
     if (from > Math.min(range.upTo, log.tail.index)) return report(null)
     log.readFromDisk(from, bytesMax, (error, blocks) => {
       if (cancelled || (error instanceof StrettoError && error.code === 'STOPPED')) return
+      if (isDescriptorShortage(error)) return void (rest = env.after(shortageRestMs, next))
       if (error !== null && bytesMax === 1) return report({ error, last: endOfSpan(log, from) })
       // One of these blocks is corrupt: smaller reads find out which one.
       if (error !== null) bytesMax = Math.ceil(bytesMax / 4)

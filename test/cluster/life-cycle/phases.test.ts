@@ -238,6 +238,31 @@ t.test('a full disk never ends the node, and a broken invariant always does', as
   t.equal(play.phase, 'ended')
 })
 
+t.test('a node waits for descriptors, however often and in whichever words they are missing', async t => {
+  const causes = [
+    Object.assign(new Error('refused'), { code: 'EMFILE' }),
+    Object.assign(new Error('refused'), { code: 'ENFILE' }),
+    new Error("the state cannot be read: ENFILE: file table overflow, open 'a'"),
+    new Error('Worker initialization failure: EMFILE'),
+    new Error('IO error: log/000005.ldb: Too many open files'),
+    new Error('IO error: log/LOCK: Too many open files in system'),
+    new Error('IO error: log/CURRENT: No file descriptors available')
+  ]
+  const play = new Play(listed)
+  for (const [run, cause] of causes.entries()) {
+    const error = new Error('it has failed', { cause })
+    for (const kind of ['open-failed', 'run-failed'] as const) {
+      if (kind === 'run-failed') play.step({ kind: 'opened', run })
+      play.step({ kind, run, error })
+      t.same(play.step({ kind: 'closed' }), [{ kind: 'await-descriptors' }], cause.message)
+      t.match(play.reasons, ['waiting for free file descriptors'])
+      t.same(play.step({ kind: 'descriptors' }), [{ kind: 'open', afterMs: 0 }])
+    }
+  }
+  play.step({ kind: 'open-failed', error: new Error('/EMFILE/too many open files/log: Permission denied') })
+  t.equal(play.phase, 'ended', 'a path is no reason')
+})
+
 t.test('a node that has had a cluster does not begin empty', async t => {
   const play = new Play(
     listed,

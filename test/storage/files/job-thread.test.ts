@@ -71,3 +71,10 @@ t.test('a close during the start of the thread abandons the job', async t => {
   await close()
   t.same(reasons, [])
 })
+
+t.test('a lack of descriptors fails the job, and is no reason to work without a thread for good', async t => {
+  const { run, close, reasons } = threadWith("throw new Error('Worker initialization failure: EMFILE')")
+  await t.rejects(run(removal), { message: /EMFILE/ })
+  await close()
+  t.same(reasons, [])
+})
