@@ -1,4 +1,4 @@
-// Tracks which members are stuck: they have had records to store, and have completed no write for `stuckAfterMs`.
+// Tracks which members are stuck: they wait for files that have completed no operation for `stuckAfterMs`.
 //
 // A stuck member still answers heartbeats, and from outside it looks like one that lags. So each node judges only its
 // own disk, and reports to the others for as long as it is stuck. A report expires, so that no lost message can leave a

@@ -224,7 +224,7 @@ function createSimState(parts: SimStateParts): RowStore {
   let savesMerge = false
   const steps = (directory: TableDirectory): JobRunner => {
     const pause = (next: () => void): void => {
-      const ms = owedMs
+      const ms = owedMs + drive.settings.stateStepMs
       owedMs = 0
       drive.later(env, ms, () => {
         const [before, isMerge] = [drive.rejectedWrites, savesMerge]
@@ -234,9 +234,9 @@ function createSimState(parts: SimStateParts): RowStore {
     }
     const runner = new StepRunner(directory, pause, limits)
     return {
-      run: (job, done) => {
+      run: (job, done, progressed) => {
         if (job.kind !== 'save') savesMerge = job.kind !== 'write'
-        runner.run(job, done)
+        runner.run(job, done, progressed)
       },
       close: done => runner.close(done)
     }

@@ -3,6 +3,7 @@ import { ownCopy } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { LogId } from '../../raft/types.ts'
+import { type FileActivity } from '../../storage/file-activity.ts'
 import { RowBatch } from '../../storage/lsm/batch.ts'
 import { DurableState, openedAt } from '../../storage/rows/durable-state.ts'
 import { allRows, entryKey } from '../../storage/rows/row-format.ts'
@@ -81,6 +82,10 @@ class TableMachineAdapter implements TableStateMachine {
 
   read<Answer>(query: (view: TableView) => Answer): Answer {
     return this.#read(query, Number.POSITIVE_INFINITY)
+  }
+
+  get fileActivity(): FileActivity {
+    return this.#state.fileActivity
   }
 
   get unflushedBytes(): number {

@@ -18,15 +18,18 @@ interface JobThreadParts {
 /** A job keeps little on the heap, because rows and blocks are in buffers. A small limit makes V8 free those early. */
 const resourceLimits = { maxYoungGenerationSizeMb: 3, maxOldGenerationSizeMb: 256 }
 
+type ThreadMessage = JobAnswer | 'loaded' | 'progressed'
+
 interface PendingJob {
   readonly job: Job
   readonly done: (error: Error | null, result: JobResult) => void
+  readonly progressed: (() => void) | undefined
 }
 
 /** A `JobRunner` that passes jobs to a worker thread. The first job starts it. */
 export class JobThread implements JobRunner {
   readonly #parts: JobThreadParts
-  #thread: OwnThread<Job, JobAnswer | 'loaded'> | null = null
+  #thread: OwnThread<Job, ThreadMessage> | null = null
   /** A job is not sent earlier, because its rows move to the thread, and the fallback would not have them. */
   #isLoaded = false
   #fallback: JobRunner | null = null
@@ -36,9 +39,9 @@ export class JobThread implements JobRunner {
     this.#parts = parts
   }
 
-  run(job: Job, done: PendingJob['done']): void {
-    if (this.#fallback !== null) return this.#fallback.run(job, done)
-    this.#pending = { job, done }
+  run(job: Job, done: PendingJob['done'], progressed?: () => void): void {
+    if (this.#fallback !== null) return this.#fallback.run(job, done, progressed)
+    this.#pending = { job, done, progressed }
     if (this.#thread === null) this.#start()
     else this.#send()
   }
@@ -75,7 +78,7 @@ export class JobThread implements JobRunner {
     if (isDescriptorShortage(reason)) return void setImmediate(() => this.#finish(reason, noResult))
     this.#pending = null
     this.#fallback = this.#parts.fallback(reason)
-    this.#fallback.run(pending.job, pending.done)
+    this.#fallback.run(pending.job, pending.done, pending.progressed)
   }
 
   #send(): void {
@@ -84,7 +87,8 @@ export class JobThread implements JobRunner {
     this.#thread!.post(job, job.kind === 'write' ? job.rows.chunks.map(chunk => chunk.buffer as ArrayBuffer) : [])
   }
 
-  #receive(message: JobAnswer | 'loaded'): void {
+  #receive(message: ThreadMessage): void {
+    if (message === 'progressed') return this.#pending?.progressed?.()
     if (message === 'loaded') {
       this.#isLoaded = true
       this.#send()

@@ -18,10 +18,11 @@ export class StepRunner implements JobRunner {
     this.#pause = pause
   }
 
-  run(job: Job, done: (error: Error | null, result: JobResult) => void): void {
+  run(job: Job, done: (error: Error | null, result: JobResult) => void, progressed?: () => void): void {
     const steps = runJob(this.#directory, job, this.#limits)
     const step = (): void => {
       if (this.#closed) return
+      progressed?.()
       let next: IteratorResult<undefined, JobResult>
       try {
         next = steps.next()

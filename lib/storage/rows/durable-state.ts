@@ -8,6 +8,7 @@ import type { Done, Env } from '../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { inTurns } from '../../base/in-turns.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
+import { type FileActivity } from '../file-activity.ts'
 import type { RowBatch } from '../lsm/batch.ts'
 import type { SnapshotSink, SnapshotSource } from '../snapshot.ts'
 import { entryBounds, readStateHeader, type StateHeader, stateHeaderKey, writeStateHeader } from './row-format.ts'
@@ -54,6 +55,7 @@ export class DurableState {
   readonly #parts: DurableStateParts
   #ended: Error | null = null
   #isFlushing = false
+  #isApplyWaiting = false
   /** What waits for the end of the flush. */
   #waiting: (() => void)[] = []
 
@@ -91,6 +93,10 @@ export class DurableState {
     return this.#isFlushing
   }
 
+  get fileActivity(): FileActivity {
+    return { progress: this.#parts.store.progress, isAwaited: this.#isApplyWaiting }
+  }
+
   /** Calls `go` at the end of the flush that is in progress, or when the machine is closed. */
   afterFlush(go: () => void): void {
     this.#waiting.push(go)
@@ -99,7 +105,8 @@ export class DurableState {
   /** Runs `apply` immediately, or after the flush if the next memtable is already full. */
   whenMemtableHasSpace(apply: () => void): void {
     const { changedBytes, memtableBytesMax } = this.#parts
-    if (this.#isFlushing && changedBytes() >= memtableBytesMax) this.afterFlush(apply)
+    this.#isApplyWaiting = this.#isFlushing && changedBytes() >= memtableBytesMax
+    if (this.#isApplyWaiting) this.afterFlush(apply)
     else apply()
   }
 
@@ -177,6 +184,7 @@ export class DurableState {
   }
 
   #runWaiting(): void {
+    this.#isApplyWaiting = false
     for (const go of this.#waiting.splice(0)) go()
   }
 }

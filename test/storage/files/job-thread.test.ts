@@ -78,3 +78,14 @@ t.test('a lack of descriptors fails the job, and is no reason to work without a 
   await close()
   t.same(reasons, [])
 })
+
+t.test('the progress of a job is reported before its result', async t => {
+  const { thread, close } = threadWith(`
+    const { port } = require('node:worker_threads').workerData
+    port.on('message', () => ['progressed', 'progressed', { result: {} }].forEach(each => port.postMessage(each)))
+    port.postMessage('loaded')`)
+  let reports = 0
+  await promised<JobResult>(done => thread.run(removal, done, () => reports++))
+  await close()
+  t.equal(reports, 2)
+})
