@@ -9,6 +9,7 @@ import type { DiskSpace } from './health/disk-space.ts'
 import type { LeaderContact } from './health/leader-contact.ts'
 import type { LeadershipTransferPolicy } from './health/leadership-transfer.ts'
 import type { PartialMessages } from './health/partial-messages.ts'
+import { type ReplicationProgress } from './health/replication-progress.ts'
 import type { StallDetector } from './health/stall-detector.ts'
 import type { StuckMembers } from './health/stuck-members.ts'
 import type { VersionUpgrade } from './health/version-upgrade.ts'
@@ -58,6 +59,7 @@ export interface HealthComponents {
   readonly upgrade: VersionUpgrade
   readonly leaderContact: LeaderContact
   readonly partialMessages: PartialMessages
+  readonly progress: ReplicationProgress
   readonly stuckMembers: StuckMembers
   readonly agreedClock: AgreedClock
   readonly writeTimeline: WriteTimeline

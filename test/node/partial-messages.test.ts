@@ -24,3 +24,12 @@ t.test('a follower watches its leader, and a leader its peers', async t => {
   receive('n2', 30_000)
   t.same(messages.senders(), ['n2'], 'the link to n4 is down')
 })
+
+t.test('the bytes of the last leader still count while no leader is known', async t => {
+  const status = { role: 'follower', leader: 'n1' as string | null, peers: [] }
+  let bytes = 0
+  const messages = new PartialMessages({ status } as never, { bytesReceived: () => (bytes += 2_000) })
+  messages.senders()
+  status.leader = null
+  t.strictSame(messages.senders(), ['n1'])
+})

@@ -13,6 +13,8 @@ export class PartialMessages {
   readonly #transport: Pick<Transport, 'bytesReceived'>
   /** The bytes received from each member as of the last call. */
   #bytesReceived: ReadonlyMap<MemberKey, number> = new Map()
+  /** After a gap on a slow link, this node knows no leader until the message of that leader is complete. */
+  #lastLeader: MemberKey | null = null
 
   constructor(raft: Pick<Raft, 'status'>, transport: Pick<Transport, 'bytesReceived'>) {
     this.#raft = raft
@@ -22,10 +24,11 @@ export class PartialMessages {
   /** Returns the members that have sent more than pings since the last call: the leader, or on a leader its peers. */
   senders(): MemberKey[] {
     const { role, leader, peers } = this.#raft.status
+    this.#lastLeader = leader ?? this.#lastLeader
     const before = this.#bytesReceived
     const now = new Map<MemberKey, number>()
     const senders: MemberKey[] = []
-    for (const peer of role === 'leader' ? peers : [leader].filter(key => key !== null)) {
+    for (const peer of role === 'leader' ? peers : [this.#lastLeader].filter(key => key !== null)) {
       const bytes = this.#transport.bytesReceived?.(peer) ?? null
       if (bytes === null) continue
       now.set(peer, bytes)
