@@ -1,6 +1,7 @@
 // The session of the client of `startStore`, which can change its login and follow its node into another cluster.
 import { refuseInput } from '../base/errors.ts'
 import { loginOf } from '../client/auth/login.ts'
+import { resetSeen } from '../client/connection/seen-state.ts'
 import { KvSessionClient } from '../client/kv-session-client.ts'
 import type { ClientParts, SessionOptions } from '../client/session-client.ts'
 import { withOwnReplica } from './own-replica.ts'
@@ -29,8 +30,7 @@ export class StoreSession extends KvSessionClient {
    * if the cluster has ended with all its writes in the backup.
    */
   leaveCluster(): void {
-    this.context.seenIndex = 0
-    this.context.seenRevision = 0
+    resetSeen(this.context, 0, 0)
   }
 
   /** Each call begins with this check, and so does each range and watch. */

@@ -1,6 +1,7 @@
 // What a client reads never goes back behind what it has seen, whichever node answers; and `history` while the
 // history is compacted.
 import { t } from 'tap'
+import { copySeen, noticeRollback } from '../../lib/client/connection/seen-state.ts'
 import { history } from '../../lib/client/read/history.ts'
 import { type SimClient, SimClients } from '../helpers/sim/sim-clients.ts'
 
@@ -89,4 +90,29 @@ void t.test('history returns what is kept, whenever a compaction runs', async t 
     t.ok(found.every(revision => revisions.includes(revision) && revision >= Math.min(before, next)))
   }
   await sim.end(db.close())
+})
+
+void t.test('only an answer below what was seen before the question is a rollback, and it counts once', async t => {
+  const outcomeOf = (...answers: (readonly [index: number, revision: number])[]): number[] => {
+    let rollbacks = 0
+    const client = { seenIndex: 20, seenRevision: 10, seenEpoch: 0, rolledBack: () => void rollbacks++ }
+    const before = copySeen(client)
+    Object.assign(client, { seenIndex: 30, seenRevision: 15 })
+    for (const answer of answers) noticeRollback(client, before, ...answer)
+    return [rollbacks, client.seenIndex, client.seenRevision]
+  }
+  t.strictSame(outcomeOf([20, 10]), [0, 30, 15])
+  t.strictSame(outcomeOf([19, 10]), [1, 19, 10])
+  t.strictSame(outcomeOf([20, 9], [18, 8]), [1, 20, 9])
+})
+
+void t.test('an ordinary linearizable read notices a rollback, and a stale one does not', async t => {
+  const sim = await new SimClients(1, 1).awaitBootstrap()
+  const { db } = sim.client()
+  const { context } = db.internals.session
+  context.seenRevision = 1_000
+  await sim.end(db.get('k', { consistency: 'stale' }))
+  t.equal(context.seenRevision, 1_000)
+  const { revision } = await sim.end(db.read('k'))
+  t.equal(context.seenRevision, revision)
 })

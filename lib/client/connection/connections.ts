@@ -58,6 +58,8 @@ const never = Infinity
 export interface ConnectionsOwner {
   /** The active connection may have changed, or has reported a new leader or new members. */
   activeChanged(): void
+  /** A ready connection has failed, or the active one was given up. */
+  lost(): void
   /** No node will accept this client until a configuration changes. Waiting calls must fail with `refusal`. */
   refused(): void
 }
@@ -268,6 +270,7 @@ export class Connections implements ConnectionOwner {
     if (this.#closed || reason === superseded) return
     this.#backOff(connection, reason)
     this.#parts.requests.lost(connection)
+    if (connection === this.#active || (connection === this.#warm && reason !== notNeeded)) this.#owner.lost()
     if (connection === this.#warm) this.#warm = null
     if (connection === this.#active) this.#replaceActive(connection)
     this.#owner.activeChanged()

@@ -1,5 +1,5 @@
 // The latest state of the cluster that a client has seen.
-// A read with the consistency `session` never returns an older one.
+// A read with the consistency `session` never returns an older one, unless the cluster itself has gone back.
 import type { Consistency } from '../../protocol/client.ts'
 
 export interface SeenState {
@@ -7,6 +7,39 @@ export interface SeenState {
   seenIndex: number
   /** The highest revision seen in a response. It is kept because responses to ranges and watches carry no index. */
   seenRevision: number
+  /** How often the client has discarded what it had seen. Revisions of different epochs cannot be compared. */
+  seenEpoch: number
+}
+
+export interface RollbackListener {
+  /** The cluster has returned to an earlier state, so everything that was read from it may be wrong. */
+  rolledBack(): void
+}
+
+export function copySeen({ seenIndex, seenRevision, seenEpoch }: SeenState): SeenState {
+  return { seenIndex, seenRevision, seenEpoch }
+}
+
+export function resetSeen(state: SeenState, index: number, revision: number): void {
+  state.seenIndex = index
+  state.seenRevision = revision
+  state.seenEpoch++
+}
+
+/**
+ * Checks the index and revision of a linearizable answer. It has everything that the client had seen `before` it first
+ * asked, unless the disks of the cluster have returned to an earlier snapshot. What the client has seen since then
+ * proves nothing, because answers overtake each other.
+ */
+export function noticeRollback(
+  client: SeenState & RollbackListener,
+  before: SeenState,
+  index: number,
+  revision: number
+): void {
+  if (before.seenEpoch !== client.seenEpoch || (index >= before.seenIndex && revision >= before.seenRevision)) return
+  resetSeen(client, index, revision)
+  client.rolledBack()
 }
 
 export function recordSeenIndex(state: SeenState, index: number): void {

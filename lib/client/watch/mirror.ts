@@ -6,7 +6,7 @@ import { encodeText } from '../encoding.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { Entry } from '../results.ts'
 import type { Watch } from './watch.ts'
-import type { Batch, Change } from './watch-options.ts'
+import { type Batch, type Change, rollbackRevision } from './watch-options.ts'
 
 /** Gets all changes of one revision; after compacted history, all changes since the last one. */
 export type MirrorListener<V> = (changes: readonly Change<V>[], revision: number) => void
@@ -82,6 +82,8 @@ export class LiveMirror<V> implements Mirror<V> {
   /** The keys of `#entries` in the order of the store. */
   #keys: string[] = []
   #revision = 0
+  /** The cluster has gone back, so an entry can have the same revision as in the copy, and another value. */
+  #isRolledBack = false
   /** Collects the current entries, at the start and after compacted history; null otherwise. */
   #present: Map<string, Entry<V>> | null = new Map()
 
@@ -195,6 +197,7 @@ export class LiveMirror<V> implements Mirror<V> {
     if (reset === true) {
       this.#present = new Map()
       this.#undecodable.clear()
+      this.#isRolledBack ||= revision === rollbackRevision
     } else if (synced === true) this.#replace(revision)
     else if (this.#present === null) this.#change(revision, changes)
     else for (const change of changes) if (change.type === 'put') this.#present.set(nameOf(change.entry), change.entry)
@@ -227,8 +230,10 @@ export class LiveMirror<V> implements Mirror<V> {
       if (!present.has(name)) changes.push(deletionOf(this.#entries.get(name)!, revision))
     }
     for (const [key, entry] of present) {
-      if (this.#entries.get(key)?.modRevision !== entry.modRevision) changes.push({ type: 'put', entry })
+      const isKnown = !this.#isRolledBack && this.#entries.get(key)?.modRevision === entry.modRevision
+      if (!isKnown) changes.push({ type: 'put', entry })
     }
+    this.#isRolledBack = false
     this.#change(revision, changes)
   }
 

@@ -14,7 +14,7 @@ import { ReadRoute } from '../connection/retry-policy.ts'
 import { recordSeenRevision } from '../connection/seen-state.ts'
 import { StreamRequest } from '../connection/stream-request.ts'
 import { ReceivedChanges } from './received-changes.ts'
-import type { WatchSettings } from './watch-options.ts'
+import { rollbackRevision, type WatchSettings } from './watch-options.ts'
 
 /** Bytes that the node may send ahead of the consumer. */
 export const aheadBytesMax = 262_144
@@ -186,6 +186,18 @@ export class Subscription extends SubscriptionRequest {
     this.accepted()
     this.revision = revision
     this.#mark('progress', revision)
+  }
+
+  /** The cluster no longer has changes that may have been delivered. The watch ends, or begins again. */
+  rolledBack(): void {
+    if (!this.hasBegun) return
+    const text = 'the cluster has returned to an earlier state, and has lost changes; read the current entries again'
+    if (this.#settings.failIfCompacted) return this.endWith(() => new StrettoError('COMPACTED', text))
+    this.initial = true
+    this.#initialScan = null
+    this.revision = rollbackRevision
+    this.follow()
+    this.#mark('reset', rollbackRevision)
   }
 
   protected override rejected(reply: ErrorReply): void {

@@ -88,7 +88,7 @@ export interface Batch<V> {
   readonly changes: readonly Change<V>[]
   /** All current entries at this revision have been sent. */
   readonly synced?: true
-  /** Earlier state is outdated: discard it. The current entries follow. */
+  /** Earlier state is outdated: discard it. The current entries follow. After a rollback of disks, `revision` is 0. */
   readonly reset?: true
   /** All changes up to this revision have been sent. */
   readonly progress?: true
@@ -191,3 +191,6 @@ export function decodeChange(
   const cause = kind === changeKind.expired ? { cause: 'expired' as const } : {}
   return { type: 'delete', entry: withoutValue(entry, namespace), ...rest, ...cause }
 }
+
+/** The revision of a `reset` after the cluster has gone back: no revision that the watch has reported is valid. */
+export const rollbackRevision = 0

@@ -7,7 +7,7 @@ import { type Namespace, UndecodableValue, undecodableError } from '../encoding.
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { ReceivedChanges } from './received-changes.ts'
 import { type Mark, type Subscriber, Subscription, type SubscriptionOwner } from './subscription.ts'
-import type { Batch, Change, WatchSettings } from './watch-options.ts'
+import { type Batch, type Change, rollbackRevision, type WatchSettings } from './watch-options.ts'
 
 /** Batches of changes, each of one revision. Ends with `return` (as by `break`), its signal or an error. */
 export interface Watch<V> extends AsyncItems<Batch<V>> {
@@ -37,11 +37,14 @@ export class WatchStream extends QueuedIterator implements Subscriber, AsyncItem
   #lastRevision: number | null = null
   readonly #waiting = new Queue<ReceivedChanges | LatestChanges | Batch<unknown>>()
   #readying: PendingCall | null = null
+  /** Progress up to this revision is no news to the consumer. */
+  #knownRevision: number
 
   constructor(subscriptions: SubscriptionOwner, namespace: Namespace, settings: WatchSettings) {
     super(settings.signal ?? null)
     this.#namespace = namespace
     this.#settings = settings
+    this.#knownRevision = settings.after ?? 0
     this.#subscriptions = subscriptions
     this.subscription = new Subscription(subscriptions, settings, this)
   }
@@ -79,9 +82,9 @@ export class WatchStream extends QueuedIterator implements Subscriber, AsyncItem
 
   mark(kind: Mark, revision: number): void {
     if (kind !== 'reset') this.#readying?.succeed(this.revision)
+    else if (revision === rollbackRevision) this.#knownRevision = revision
     if (kind === 'progress') {
-      const { progressMs, after } = this.#settings
-      if (progressMs === 0 || revision <= (after ?? 0)) return
+      if (this.#settings.progressMs === 0 || revision <= this.#knownRevision) return
       // Replaces an earlier `progress` batch that was not consumed.
       const { last } = this.#waiting
       if (last !== undefined && 'progress' in last) this.#waiting.pop()

@@ -67,6 +67,11 @@ export class ClientWatches implements SubscriptionOwner {
     }
   }
 
+  /** Subscriptions to events need no call, because a node refuses to continue after an event that it does not have. */
+  rolledBack(): void {
+    for (const subscription of this.#open) if (subscription instanceof Subscription) subscription.rolledBack()
+  }
+
   #find(number: number): Subscription | undefined {
     const request = this.context.requests.get(number)
     return request instanceof Subscription ? request : undefined

@@ -63,6 +63,8 @@ export class WatchClient {
       requests: this.requests,
       wheel: new TimerWheel(env),
       scheduleTurn,
+      rolledBack: () => {},
+      seenEpoch: 0,
       seenIndex: 0,
       seenRevision: 0
     }

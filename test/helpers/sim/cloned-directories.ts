@@ -5,6 +5,7 @@ import { type Membership, memberKey, type NodeId } from '../../../lib/raft/types
 import { SimDisk } from '../../../lib/sim/disk/disk.ts'
 import { NetworkLinks } from '../../../lib/sim/faults/links.ts'
 import type { ExecutionObserver } from '../../../lib/sim/node/execution-recorder.ts'
+import type { MakeMachine } from '../../../lib/sim/node/machines.ts'
 import { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { Scheduler } from '../../../lib/sim/world/scheduler.ts'
@@ -23,17 +24,19 @@ export class ClonedDirectories {
   readonly lines: string[] = []
   /** The commands whose success a client has seen. */
   readonly acknowledged: string[] = []
-  readonly #network = new MemoryNetwork()
+  readonly network = new MemoryNetwork()
   readonly #machines = new Map<string, SimNode>()
   readonly #cluster: ReadonlyMap<NodeId, string>
+  readonly #makeMachine: MakeMachine | undefined
   #port = firstPort
   #serial = 0
   #broken: Error | null = null
 
   /** Starts these nodes, on machines of the same names. */
-  constructor(seed: number, ids: readonly NodeId[] = ['n1', 'n2', 'n3']) {
+  constructor(seed: number, ids: readonly NodeId[] = ['n1', 'n2', 'n3'], makeMachine?: MakeMachine) {
+    this.#makeMachine = makeMachine
     this.world = new Scheduler(seed)
-    this.links = new NetworkLinks(this.world, this.#network, 0.1, 1, {})
+    this.links = new NetworkLinks(this.world, this.network, 0.1, 1, {})
     this.#cluster = new Map(ids.map((id, at) => [id, `127.0.0.1:${firstPort + at}`]))
     for (const id of ids) this.#addMachine(id, id).start()
   }
@@ -158,9 +161,9 @@ export class ClonedDirectories {
       host,
       address: `127.0.0.1:${this.#port++}`,
       world,
-      memoryNetwork: this.#network,
+      memoryNetwork: this.network,
       disk,
-      machine: memoryMachines(() => new Tally()),
+      machine: this.#makeMachine ?? memoryMachines(() => new Tally()),
       versionMax: null,
       executionObserver: () => unobserved,
       runStarted: () => {},
