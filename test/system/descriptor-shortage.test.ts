@@ -3,7 +3,6 @@ import { execFile, spawnSync } from 'node:child_process'
 import { promisify } from 'node:util'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
-import '../helpers/cluster/built-program.ts'
 import { directoryOf } from '../helpers/cluster/data-directories.ts'
 
 const skip = spawnSync('prlimit').status !== 0 && 'needs prlimit'
