@@ -63,8 +63,10 @@ for (const seed of [1, 2, ...dailySeeds(2)]) {
       const mirror = await db.mirror({ prefix: 'r/' })
       const reported = new Map<string, unknown>()
       mirror.on('change', changes => {
-        for (const { type, entry } of changes)
-          type === 'put' ? reported.set(entry.key, entry) : reported.delete(entry.key)
+        for (const { type, entry } of changes) {
+          if (type === 'put') reported.set(entry.key, entry)
+          else reported.delete(entry.key)
+        }
       })
       const live = createCollection(db, 'r/', 'json', { indexes: { n: ['n'] } }).by.n.live({ limit: 100 })
       await live.next()
