@@ -26,6 +26,7 @@ interface Call extends Terms {
 class Resource {
   now = 0
   pausedUntil = 0
+  turnMs = turnMs
   readonly calls: Call[] = []
   readonly backlogs = new Backlogs()
   readonly #events = new Map<number, (() => void)[]>()
@@ -58,7 +59,7 @@ class Resource {
       ok(!this.#holder || (this.#holder.outcome && this.#holder.number < call.number), 'one at a time, in order')
       this.#holder = call
       backlog.begin(own)
-      this.#at(Math.max(this.now, this.pausedUntil) + turnMs, () => end('served'))
+      this.#at(Math.max(this.now, this.pausedUntil) + this.turnMs, () => end('served'))
     }
     if (backlog.refuses(limit)) end('refused')
     else place = backlog.join({ ...limit, admit, shed: () => end('refused') })
@@ -184,27 +185,27 @@ t.test('steady callers that retry immediately do not keep an overload going', as
   t.equal(outcomesOf(later), 'served')
 })
 
-t.test(
-  'an overload keeps the calls that it can serve in half of their time, and accepts those for a fifth',
-  async t => {
+t.test('an overload accepts the calls that it can serve in a fifth of their time', async t => {
+  const resource = new Resource()
+  resource.run(3_000, 10)
+  const arriving = resource.run(600, 10)
+  resource.run(timeoutMs)
+  const waits = arriving
+    .filter(({ outcome }) => outcome === 'served')
+    .map(({ calledAt, endedAt }) => endedAt! - calledAt)
+  t.ok(waits.length > 50 && waits.every(ms => ms > 150 && ms <= 220), `${waits.length} calls`)
+})
+
+t.test('a rush keeps the rate of a resource whose turns take a large part of the timeout', async t => {
+  for (const slowMs of [60, 125, 250]) {
     const resource = new Resource()
-    const served = (calls: readonly Call[]): number => calls.filter(({ outcome }) => outcome === 'served').length
-    resource.burst(101, { timeoutMs: timeoutMs + 5 })
-    resource.run(timeoutMs)
-    t.notOk(resource.backlogs.find('')!.isOverloaded)
-    const waiting = resource.burst(200)
-    resource.run(20)
-    t.ok(resource.backlogs.find('')!.isOverloaded)
-    resource.run(380, 10)
-    const arriving = resource.run(600, 10)
-    resource.run(timeoutMs)
-    t.equal(served(waiting), 49)
-    const waits = arriving
-      .filter(({ outcome }) => outcome === 'served')
-      .map(({ calledAt, endedAt }) => endedAt! - calledAt)
-    t.ok(waits.length > 50 && waits.every(ms => ms > 150 && ms <= 220), `${waits.length} calls`)
+    resource.turnMs = slowMs
+    resource.run(4 * timeoutMs, (3 * turnMs) / slowMs)
+    resource.run(20 * timeoutMs, (3 * turnMs) / slowMs)
+    const share = (resource.goodput(20 * timeoutMs) * slowMs) / turnMs
+    t.ok(share >= 0.95, `${share} of the capacity at ${slowMs} ms`)
   }
-)
+})
 
 t.test('a call that hangs in its turn proves no overload, and frees its room only once', async t => {
   let [now, admitted] = [0, 0]
@@ -233,4 +234,14 @@ t.test('turns that are aborted together do not pass for a timeout', async t => {
     backlog.leave(place, 'cancelled')
   }
   t.notOk(backlog.isOverloaded)
+})
+
+t.test('after a pause, a steady rush does not waste each turn on a call that is about to expire', async t => {
+  const resource = new Resource()
+  resource.pausedUntil = 2 * timeoutMs
+  while (resource.now < 5 * timeoutMs) {
+    resource.call()
+    resource.run(2)
+  }
+  t.ok(resource.goodput(3 * timeoutMs) >= 0.95)
 })

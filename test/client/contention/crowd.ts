@@ -7,6 +7,7 @@ import { type MessageDelays, type SimClient, SimClients } from '../../helpers/si
 
 export const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 export const never = new Promise<never>(() => {})
+export const isRefusal = ({ message }: StrettoError): boolean => message.includes('than can be served in time')
 
 export async function raise(tx: Transaction<string>, key: string): Promise<number> {
   const next = Number((await tx.get(key))?.value ?? 0) + 1
@@ -31,8 +32,8 @@ export class Crowd {
   }
 
   /** One node is enough for all that does not concern faults of nodes. */
-  static async start(delays?: MessageDelays): Promise<Crowd> {
-    const sim = await new SimClients(1, 1, undefined, delays).awaitBootstrap()
+  static async start(delays?: MessageDelays, { seed = 1, nodes = 1 } = {}): Promise<Crowd> {
+    const sim = await new SimClients(seed, nodes, undefined, delays).awaitBootstrap()
     return new Crowd(sim, await sim.clients(3))
   }
 

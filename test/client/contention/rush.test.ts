@@ -6,7 +6,7 @@ import { contentionOf } from '../../../lib/client/contention/contention.ts'
 import type { CallOptions } from '../../../lib/client/options.ts'
 import { createCollection } from '../../../lib/collection/collection.ts'
 import { createQueue } from '../../../lib/queue/queue.ts'
-import { Crowd, raise, upTo, type Visit } from './crowd.ts'
+import { Crowd, isRefusal, raise, upTo, type Visit } from './crowd.ts'
 
 const timeout = 1_000
 /** A message takes 5 ms, so that few calls fill a timeout. */
@@ -19,7 +19,6 @@ const sell = (crowd: Crowd, db: Client, workMs: number, options: CallOptions = {
   }, options)
 
 const failures = (visits: readonly Visit[]): StrettoError[] => visits.flatMap(({ error }) => error ?? [])
-const isRefusal = ({ message }: StrettoError): boolean => message.includes('than can be served in time')
 const rateBetween = (visits: readonly Visit[], from: number, to: number): number =>
   visits.filter(({ error, endedAt }) => !error && endedAt >= from && endedAt < to).length / (to - from)
 
@@ -217,4 +216,19 @@ t.test('below the capacity, a pause of the node or a burst of slow calls fails n
     id === 5 ? Promise.all(upTo(6).map(at => sell(crowd, crowd.db(at), 600))) : sell(crowd, db, 20)
   )
   t.strictSame(failures(visits), [])
+})
+
+t.test('the signal of a refused call ends that call immediately, and no other', async t => {
+  const crowd = await slowCrowd()
+  const signals = new Map<number, AbortSignal>()
+  const visits = await crowd.visitors(0.2, 3 * timeout, (_, id) => {
+    if (id > 400 && id % 3 !== 0) signals.set(id, crowd.abortAfter(5))
+    return crowd.db(0).withLock('sale', () => crowd.sleep(10), { wait: timeout, signal: signals.get(id) })
+  })
+  const others = failures(visits.filter((_, id) => id > 400 && !signals.has(id)))
+  t.strictSame(new Set(others.map(isRefusal)), new Set([true]))
+  t.strictSame(
+    [...signals.keys()].filter(id => visits[id]!.endedAt - visits[id]!.calledAt > 50),
+    []
+  )
 })

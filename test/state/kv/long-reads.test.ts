@@ -35,14 +35,17 @@ function newNode() {
     const ended = (): Error | null => (time.now >= leavesAt ? new Error('left') : null)
     return slice(new LongRead({ ...parts, ended }, query, time.now + timeoutMs))
   }
-  /** Works on a read until its caller leaves. Shortly before that, `arrive` begins other reads. */
-  const waste = (read: LongRead, arrive: () => LongRead): LongRead[] => {
-    while (read.ended() === null) time.run((slice(read), 10))
-    const others = Array.from({ length: 5 }, arrive)
-    read.end(false)
-    return others
-  }
-  return { begin, waste }
+  /** Works on the reads until their callers leave. Shortly before each does, `arrive` begins other reads. */
+  const waste = (reads: readonly LongRead[], arrive: () => LongRead): LongRead[] =>
+    reads.flatMap(read => {
+      while (read.ended() === null) time.run((slice(read), 10))
+      const others = Array.from({ length: 5 }, arrive)
+      read.end(false)
+      return others
+    })
+  /** Begins three counts, which expire over more than half of their timeout. */
+  const stagger = (): LongRead[] => [0, 300, 300].map(ms => (time.run(ms), begin(count, 1_000)))
+  return { begin, waste, stagger }
 }
 
 t.test('a plain page is never shed, because it shares its request with gets', async t => {
@@ -50,8 +53,8 @@ t.test('a plain page is never shed, because it shares its request with gets', as
 })
 
 t.test('a rush of counts spares pages, other indexes, and callers with much more time', async t => {
-  const { begin, waste } = newNode()
-  waste(begin(count, 1_000), () => begin(count, 1_000))
+  const { begin, waste, stagger } = newNode()
+  waste(stagger(), () => begin(count, 1_000))
   t.match(begin(count, 1_000).ended(), { code: 'OVERLOADED', reason: 'read-shed' })
   for (const read of [
     begin(extendedPage, 1_000),
@@ -61,9 +64,18 @@ t.test('a rush of counts spares pages, other indexes, and callers with much more
     t.equal(read.ended(), null)
 })
 
+t.test('one impatient read fails no other', async t => {
+  const { begin, waste } = newNode()
+  const others = waste([begin(count, 700)], () => begin(count, 2_000))
+  t.strictSame(
+    others.filter(read => read.ended() !== null),
+    []
+  )
+})
+
 t.test('a caller that keeps cancelling its reads fails nobody who has stated a timeout', async t => {
   const { begin, waste } = newNode()
-  const others = [1, 2, 3, 4, 5].flatMap(() => waste(begin(count, 60_000, 100), () => begin(count, 60_000)))
+  const others = [1, 2, 3, 4, 5].flatMap(() => waste([begin(count, 60_000, 100)], () => begin(count, 60_000)))
   t.strictSame(
     others.filter(read => read.ended() !== null),
     []
