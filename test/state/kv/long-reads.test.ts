@@ -36,10 +36,10 @@ function newNode() {
     return slice(new LongRead({ ...parts, ended }, query, time.now + timeoutMs))
   }
   /** Works on the reads until their callers leave. Shortly before each does, `arrive` begins other reads. */
-  const waste = (reads: readonly LongRead[], arrive: () => LongRead): LongRead[] =>
+  const waste = (reads: readonly LongRead[], arrive?: () => LongRead): LongRead[] =>
     reads.flatMap(read => {
       while (read.ended() === null) time.run((slice(read), 10))
-      const others = Array.from({ length: 5 }, arrive)
+      const others = arrive ? Array.from({ length: 5 }, arrive) : []
       read.end(false)
       return others
     })
@@ -62,6 +62,19 @@ t.test('a rush of counts spares pages, other indexes, and callers with much more
     begin(count, 5_000)
   ])
     t.equal(read.ended(), null)
+})
+
+t.test('a rush is recognized if whole waves of reads expire, with an empty backlog between them', async t => {
+  for (const size of [2, 20]) {
+    const { begin, waste } = newNode()
+    const wave = (length: number): LongRead[] => Array.from({ length }, () => begin(count, 1_000))
+    waste(wave(size))
+    const others = waste(wave(1), () => begin(count, 1_000))
+    t.equal(
+      others.some(read => read.ended() !== null),
+      size === 20
+    )
+  }
 })
 
 t.test('one impatient read fails no other', async t => {

@@ -2,5 +2,5 @@
 import { checkContentionProperty } from '../../../client/contention/contention-property.ts'
 
 export async function scenario(): Promise<void> {
-  await checkContentionProperty(1, 6)
+  await checkContentionProperty(1, 10)
 }
