@@ -97,6 +97,11 @@ const codesOfUnknownFate: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * - `index-building`: a write might store a duplicate, because a unique index is still being built.
  * - `machine-version`: the cluster cannot yet raise its machine version for this call.
  * - `older-release`: a member runs a release that does not support this call.
+ * - `invalid-input`: the input of a defined machine's command or query fails its schema, or cannot be sent.
+ * - `unknown-name`: the release on the node has no such command or query.
+ * - `rule-failed`: the command or query has a bug, which the node has logged.
+ * - `rule-suspended`: the command or query has blocked a leader, which refuses it for a while.
+ * - `result-gone`: the command was applied, but its result is lost.
  */
 export type ErrorReason =
   | 'no-leader'
@@ -110,6 +115,11 @@ export type ErrorReason =
   | 'index-building'
   | 'machine-version'
   | 'older-release'
+  | 'invalid-input'
+  | 'unknown-name'
+  | 'rule-failed'
+  | 'rule-suspended'
+  | 'result-gone'
 
 export interface ErrorDetails {
   /** The fate of the operation. It defaults to `unknown` for codes that can end a request at any stage. */
@@ -161,6 +171,8 @@ export class StrettoError extends Error {
   declare readonly fields?: readonly string[]
   /** The entry that failed a condition; null if the key is absent. */
   readonly current?: unknown
+  /** What an application's machine has answered to the command that it has refused. @internal */
+  declare readonly answer?: Uint8Array
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })

@@ -108,7 +108,7 @@ function realDirectoryOf(absolute: string): string {
 /** Returns the options as strings. A re-evaluated module has a new logger and a new machine, so those are left out. */
 function termsOf(kind: string, options: EmbeddedOptions): Readonly<Record<string, string>> {
   const given = Object.entries(options).filter(
-    ([name, value]) => value !== undefined && name !== 'log' && name !== 'machine'
+    ([name, value]) => value !== undefined && !['log', 'machine', 'effects'].includes(name)
   )
   const terms = given.map(([name, value]) => [name, inspect(value, { depth: 2, sorted: true })])
   return { ...(Object.fromEntries(terms) as Record<string, string>), [callTerm]: kind }

@@ -3,11 +3,11 @@
 // A result is kept for retries until its client acknowledges it, or until it is evicted as one of the oldest. It is not
 // part of the replicated state: no decision depends on it, and nodes may have kept different results. It is flushed as
 // a setting of the sidecar, because earlier releases preserve settings that they do not know.
+
 import { isBytes } from '../base/bytes.ts'
-import type { CommandResult } from '../protocol/command-result.ts'
+import { type CommandResult, keptAnswerBytesMax } from '../protocol/command-result.ts'
 import { type MsgpackValue, pack, unpack } from '../protocol/msgpack.ts'
 import { sessionIdBytes } from '../protocol/record.ts'
-import { keptAnswerBytesMax } from './session.ts'
 
 /**
  * The name of the setting. Its value: msgpack [[session id, serial, answer | null, text | null, reply revision?],

@@ -10,8 +10,6 @@ import type { CommandResult } from '../protocol/command-result.ts'
 export const serialWindow = 4096
 /** Maximum distance for a resolve: the floor in the table can be behind that of the client by one window. */
 export const cancelWindow = 2 * serialWindow
-/** Longer answers are kept in the `ResultStore`. */
-export const keptAnswerBytesMax = 256
 
 /** Estimated memory of a session and of a range, in bytes. */
 export const sessionCost = 200

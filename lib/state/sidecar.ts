@@ -26,12 +26,14 @@
 //             In format 3 each session begins with: u64 its user, u64 the first serial of that user.
 // A range:  u16 first serial minus the floor · u16 count · u16 status · u16 length of the answer, 0xffff for none or
 //           0xfffe for one too large to store · u64 revision of the first · the answer.
+
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../base/bytes.ts'
 import type { StrettoError } from '../base/errors.ts'
+import { keptAnswerBytesMax } from '../protocol/command-result.ts'
 import { sessionIdBytes } from '../protocol/record.ts'
 import type { Index, LogId } from '../raft/types.ts'
 import { newerFormatError } from './format-error.ts'
-import { cancelWindow, keptAnswerBytesMax, type SerialRange, Session } from './session.ts'
+import { cancelWindow, type SerialRange, Session } from './session.ts'
 import { sessionId } from './session-table.ts'
 import { type StoredHash, unknownHash } from './state-hash.ts'
 

@@ -45,7 +45,7 @@ for (const mode of [{ ephemeral: true, waitForBackup: true }, { restoreFromBacku
     // With a persistent disk, `startNode` would return only after the restore.
     const flags = { listen: '127.0.0.1:0', ballast: '0', 'backup-to': backupTo, 'restore-from-backup': true }
     const options = await locateNode({ flags: { ...flags, ephemeral: 'ephemeral' in mode }, env: {}, directory })
-    const { server: older } = createMachineServer(counter(1), {}, options, silentLog)
+    const { server: older } = createMachineServer({ machine: counter(1) }, {}, options, silentLog)
     older.start().catch(() => {})
     const reason = /needs machine version 2, but this node supports only up to 1: deploy the newer code again/
     t.ok(await eventually(() => reason.test(older.status().reasons.join())))

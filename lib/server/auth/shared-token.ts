@@ -15,7 +15,7 @@ export const sharedUser = ''
 const user = { name: sharedUser, id: 0, password: null, passwordId: 0, roles: [rootRole] } as const
 
 /** A kind of frame, a request about the cluster by its name, or a path of HTTP. */
-export type RequestName = 'write' | 'read' | 'watch' | `cluster ${string}` | `http ${string}`
+export type RequestName = 'write' | 'read' | 'watch' | 'machine administration' | `cluster ${string}` | `http ${string}`
 
 /** Commands and `resolve`, queries, events, and the two requests that name the leader. */
 const clientRequests: ReadonlySet<RequestName> = new Set(['write', 'read', 'watch', 'cluster members', 'http /status'])

@@ -1,0 +1,116 @@
+// The bytes of a call to a defined machine, and of its failure.
+//
+//   call                msgpack [kind, name, input as a tree of `values.ts`]
+//   result              a value of `values.ts`
+//   failed command      the status and reason of any command, and as its answer the value [label, message?, data?]
+//   reply to a query    u8 0 and the result, or u8 status and the value [label, message, data]
+//
+// The label is the code of a refusal, or else the `reason` of the error. It is a part of the replicated result, so that
+// a retry fails in the same way at any node. What does not fit there travels as the reason, which a node may evict.
+import { concatBytes, fromHex, toHex } from '../base/bytes.ts'
+import { codeOfNumber, type ErrorReason, numberOfCode, refuseInput, StrettoError } from '../base/errors.ts'
+import { shorten, textOfThrown } from '../base/message-text.ts'
+import { keptAnswerBytesMax } from '../protocol/command-result.ts'
+import { checkSize } from '../protocol/kv/fields.ts'
+import { pack, unpack } from '../protocol/msgpack.ts'
+import { Refusal } from './refusal.ts'
+import { nestingMax, packValue, treeOf, unpackValue, valueOfTree } from './values.ts'
+
+/** A later format of calls gets further kinds. */
+export const callKind = { application: 1, administration: 2 } as const
+
+const callBytesMax = 1_048_576
+const failureBytesMax = 65_536
+const arrayOfThree = 0x93
+
+export interface MachineCall {
+  readonly kind: number
+  readonly name: string
+  readonly input: unknown
+}
+
+/** @throws StrettoError BAD_REQUEST, TOO_LARGE */
+export function packCall({ kind, name, input }: MachineCall): Uint8Array {
+  const bytes = pack([kind, name, checkingInput(() => treeOf(input, nestingMax.input))])
+  checkSize('input', bytes.length, callBytesMax)
+  return bytes
+}
+
+/** The bytes may come from anybody. @throws StrettoError BAD_REQUEST, TOO_LARGE */
+export function unpackCall(bytes: Uint8Array): MachineCall {
+  checkSize('input', bytes.length, callBytesMax)
+  return checkingInput(() => {
+    const kind = kindOfCall(bytes)
+    const [, name, tree] = kind === null ? [] : (unpack(bytes) as readonly string[])
+    if (kind === null || typeof name !== 'string') refuseInput('call a machine of defineMachine with machineClient')
+    return { kind, name, input: valueOfTree(tree, nestingMax.input) }
+  })
+}
+
+/** Each kind has one spelling, so the check of permissions and the execution cannot disagree about it. */
+export function kindOfCall(bytes: Uint8Array): number | null {
+  const kind = bytes[0] === arrayOfThree ? bytes[1] : null
+  return kind === callKind.application || kind === callKind.administration ? kind : null
+}
+
+function checkingInput<Result>(convert: () => Result): Result {
+  try {
+    return convert()
+  } catch (error) {
+    refuseInput(`the input is invalid: ${textOfThrown(error)}`, { reason: 'invalid-input' })
+  }
+}
+
+/** Why a call has changed nothing. */
+export interface CallFailure {
+  readonly status: number
+  readonly label: string | null
+  readonly message: string
+  /** The value [label, message, data]. */
+  readonly packed: Uint8Array
+}
+
+const refusedStatus = /* @__PURE__ */ numberOfCode('CONDITION_FAILED')
+
+/** @throws TypeError or StrettoError if the data of a refusal cannot be sent */
+export function callFailureOf(error: Refusal | StrettoError): CallFailure {
+  const [status, label, data] =
+    error instanceof Refusal
+      ? [refusedStatus, error.code, error.data]
+      : [numberOfCode(error.code), error.reason ?? null]
+  const message = shorten(error.message)
+  const packed = packValue([label, message, data])
+  checkSize('refusal', packed.length, failureBytesMax)
+  return { status, label, message, packed }
+}
+
+/** Divides the failure of a command into the answer, which the session table keeps, and the reason. */
+export function answerAndReasonOf({ status, label, message, packed }: CallFailure): [Uint8Array, string | null] {
+  if (status !== refusedStatus) return [packValue([label]), message]
+  return packed.length <= keptAnswerBytesMax ? [packed, null] : [packValue([label]), toHex(packed)]
+}
+
+/** Turns the error of `propose` into that of the command. */
+export function errorOfCommand(error: unknown): unknown {
+  if (!(error instanceof StrettoError) || error.answer === undefined) return error
+  const { code, message, answer, fate, operationId } = error
+  if (code === 'CONDITION_FAILED') return errorOf(refusedStatus, fromHex(message) ?? answer)
+  const [reason] = unpackValue(answer) as [ErrorReason | null]
+  return new StrettoError(code, message, { fate, operationId, reason: reason ?? undefined })
+}
+
+function errorOf(status: number, packed: Uint8Array): Error {
+  const [label, message, data] = unpackValue(packed) as [ErrorReason | null, string, unknown]
+  if (status === refusedStatus) return new Refusal(label!, message, data)
+  return new StrettoError(codeOfNumber(status), message, { fate: 'not-applied', reason: label ?? undefined })
+}
+
+export function packReply(result: Uint8Array | CallFailure): Uint8Array {
+  return concatBytes('status' in result ? [Uint8Array.of(result.status), result.packed] : [Uint8Array.of(0), result])
+}
+
+/** Returns the result of a query. @throws Refusal, StrettoError */
+export function unpackReply(reply: Uint8Array): unknown {
+  if (reply[0] === 0) return unpackValue(reply.subarray(1))
+  throw errorOf(reply[0]!, reply.subarray(1))
+}

@@ -1,0 +1,158 @@
+// `defineMachine`, and the functions that declare its parts. Mistakes in a definition fail when its module is loaded.
+import { refuseInput } from '../base/errors.ts'
+import { quote } from '../base/message-text.ts'
+import { rejectUnknownOptions } from '../client/options.ts'
+import { issuesText, type StandardSchema, validateNow } from '../client/schema.ts'
+import type {
+  DeclaredRefusals,
+  DeclaredState,
+  Effect,
+  MachineDefinition,
+  MachineFunctions,
+  ReadContext,
+  RefusalDeclaration,
+  RowKey,
+  Rows,
+  RuleContext,
+  StateDeclaration,
+  Timer,
+  TimerRules
+} from './definition.ts'
+
+/** Names become parts of stored keys, labels of metrics and methods of a client, which must not look like a promise. */
+export const machineNamePattern = /^(?!then$|toJSON$)[A-Za-z]\w{0,63}$/
+
+/**
+ * Defines a replicated state machine. Only the leader runs a command or a timer, and the log holds the outcome. So the
+ * functions need not be deterministic, and a deploy can change them. They must be synchronous. Throws a StrettoError
+ * BAD_REQUEST for an invalid definition.
+ *
+ * @param given - The `state`, the `commands` that change it, the `queries` that read it, a rule in `timers` for each
+ *   timer, and optionally the `refusals` and a `version`.
+ * @example
+ * const counters = defineMachine({
+ *   state: { counts: table<number>() },
+ *   commands: { add: ({ state: { counts } }, key: string) => counts.set(key, (counts.get(key) ?? 0) + 1) },
+ *   queries: { count: ({ state: { counts } }, key: string) => counts.get(key) ?? 0 }
+ * })
+ */
+export function defineMachine<
+  State extends DeclaredState,
+  Commands extends MachineFunctions<RuleContext<State, Refusals>>,
+  Queries extends MachineFunctions<ReadContext<State, Refusals>>,
+  Refusals extends DeclaredRefusals = DeclaredRefusals
+>(
+  given: {
+    readonly version?: number | undefined
+    readonly state: State
+    readonly refusals?: Refusals | undefined
+    readonly commands: Commands & MachineFunctions<RuleContext<State, Refusals>>
+    readonly queries?: (Queries & MachineFunctions<ReadContext<State, Refusals>>) | undefined
+    readonly timers?: NoInfer<TimerRules<State, RuleContext<State, Refusals>>> | undefined
+  } & { readonly [Name in keyof State as State[Name]['kind'] extends 'timer' ? 'timers' : never]: unknown }
+): MachineDefinition<State, Commands, Queries, Refusals>
+export function defineMachine(given: object): MachineDefinition {
+  const parts = given as Partial<Omit<MachineDefinition, 'kind'>>
+  rejectUnknownOptions(parts, ['version', 'state', 'refusals', 'commands', 'queries', 'timers'])
+  const { version = 1, state, refusals = {}, commands, queries = {}, timers = {} } = parts
+  checkMembers('state', state, 'table(), timer() or effect()', each => stateKinds.includes(each?.kind))
+  checkMembers('refusals', refusals, 'refusal()', each => each?.kind === 'refusal')
+  checkMembers('commands', commands, plainFunction, isPlainFunction)
+  checkMembers('queries', queries, plainFunction, isPlainFunction)
+  checkMembers('timers', timers, plainFunction, isPlainFunction)
+  for (const name of Object.keys({ ...state, ...timers })) {
+    if ((state[name]?.kind === 'timer') !== Object.hasOwn(timers, name))
+      refuseInput(`the timer ${name} needs both timer() in \`state\` and a function in \`timers\``)
+  }
+  return { kind: 'defined', version, state, refusals, commands, queries, timers }
+}
+
+const stateKinds = ['table', 'timer', 'effect']
+const plainFunction = 'a function that is not async: use an effect for I/O'
+
+function isPlainFunction(value: unknown): boolean {
+  return Object.prototype.toString.call(value) === '[object Function]'
+}
+
+function checkMembers<Member>(
+  part: string,
+  members: Readonly<Record<string, Member>> | undefined,
+  expected: string,
+  isValid: (member: Member) => boolean
+): asserts members {
+  if (typeof members !== 'object' || members === null) refuseInput(`\`${part}\` of a machine must be an object`)
+  for (const [name, member] of Object.entries(members)) {
+    if (!machineNamePattern.test(name))
+      refuseInput(`${quote(name)} cannot be a name in \`${part}\`: use another word of up to 64 letters and digits`)
+    if (!isValid(member)) refuseInput(`${part}.${name} must be ${expected}`)
+  }
+}
+
+/** A deterministic machine may have a field `kind` too, but it always has `apply`. */
+export function isDefinition(value: unknown): value is MachineDefinition {
+  return (value as Partial<MachineDefinition> | undefined)?.kind === 'defined' && !('apply' in (value as object))
+}
+
+/**
+ * Declares a table, whose rows are sorted by their keys. Its name in `state` is stored with them.
+ *
+ * @example
+ * const state = { bids: table<{ amount: bigint }, [lot: string, number: number]>() }
+ */
+export function table<Value, Key extends RowKey = string>(): StateDeclaration<'table', Rows<Value, Key>> {
+  return { kind: 'table' }
+}
+
+/**
+ * Declares timers, which run the function of the same name in `timers` with their key.
+ *
+ * @example
+ * const state = { expiry: timer<number>() }
+ */
+export function timer<Key extends RowKey = string>(): StateDeclaration<'timer', Timer<Key>> {
+  return { kind: 'timer' }
+}
+
+/**
+ * Declares an effect outside the machine. After the commit, the leader calls the handler of the same name in `effects`
+ * of `startNode`, until one attempt succeeds.
+ *
+ * @example
+ * const state = { mail: effect<{ to: string; text: string }>() }
+ */
+export function effect<Data>(): StateDeclaration<'effect', Effect<Data>> {
+  return { kind: 'effect' }
+}
+
+/**
+ * Declares a code for `refuse`, with the type of its data.
+ *
+ * @param message - The message of the error. The default is the code.
+ * @example
+ * const refusals = { TOO_LOW: refusal<{ least: bigint }>('the bid is too low') }
+ */
+export function refusal<Data = undefined>(message?: string): RefusalDeclaration<Data> {
+  return { kind: 'refusal', message }
+}
+
+/**
+ * Validates the input of a command or query, on the node that runs it. The function gets the output of the schema.
+ *
+ * @param schema - A synchronous validator with the Standard Schema interface, such as one of zod, valibot or arktype.
+ * @param run - The command or query.
+ * @example
+ * const v = await import('valibot')
+ * defineMachine({ state: {}, commands: { greet: checked(v.string(), (_context, name) => `Hello, ${name}`) } })
+ */
+export function checked<Context, Input, Output, Result>(
+  schema: StandardSchema<Input, Output>,
+  run: (context: Context, input: Output) => Result
+): (context: Context, input: Input) => Result {
+  if (typeof schema?.['~standard']?.validate !== 'function' || !isPlainFunction(run))
+    refuseInput(`checked needs a Standard Schema, and ${plainFunction}`)
+  return (context, input) => {
+    const validated = validateNow(schema, input)
+    if (validated.issues === undefined) return run(context, validated.value as Output)
+    refuseInput(`the input is invalid: ${issuesText(validated.issues)}`, { reason: 'invalid-input' })
+  }
+}

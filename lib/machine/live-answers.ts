@@ -1,0 +1,113 @@
+// The client's side of a live query. The node sends whole answers, of which the client keeps only the latest.
+//
+// There is no cursor that a restore could invalidate. After a reconnect, the next node first reaches a read index and
+// then sends its current answer, so answers never go back in time.
+import { equalBytes } from '../base/bytes.ts'
+import type { StrettoError } from '../base/errors.ts'
+import type { Connection } from '../client/connection/connection.ts'
+import { unexpectedReply } from '../client/connection/requests.ts'
+import { addAbortListener, removeAbortListener } from '../client/core/call.ts'
+import { QueuedIterator } from '../client/core/queued-iterator.ts'
+import { type SubscriptionOwner, SubscriptionRequest } from '../client/watch/subscription.ts'
+import { clientFrameKind, type ErrorReply } from '../protocol/client.ts'
+import { readEntries, writeWatch } from '../protocol/watch.ts'
+import { unpackReply } from './calls.ts'
+
+/** During a deploy, the only node that knows a running query may be restarting. */
+const unknownQueryPatienceMs = 60_000
+
+/** The iterator that `watch` returns. */
+export class LiveAnswers extends QueuedIterator {
+  readonly #subscription: AnswerSubscription
+  readonly #signal: AbortSignal | undefined
+  readonly #onAbort = (): void => void this.return()
+  #shown: Uint8Array = new Uint8Array(0)
+  #latest: Uint8Array | null = null
+
+  constructor(subscriptions: SubscriptionOwner, call: Uint8Array, signal: AbortSignal | undefined) {
+    super(null)
+    this.#subscription = new AnswerSubscription(subscriptions, call, this)
+    this.#signal = signal
+    if (signal !== undefined) addAbortListener(signal, this.#onAbort)
+    if (signal?.aborted === true) this.end()
+    else subscriptions.start(this.#subscription)
+  }
+
+  override async next(): Promise<never> {
+    const step = await (super.next() as Promise<IteratorResult<Uint8Array>>)
+    try {
+      return (step.done ? step : { done: false, value: unpackReply(step.value) }) as never
+    } catch (error) {
+      await this.return()
+      throw error
+    }
+  }
+
+  receive(reply: Uint8Array): void {
+    this.#latest = reply
+    this.resolveWaiting()
+  }
+
+  protected override take(): Uint8Array | undefined {
+    const reply = this.#latest
+    if (reply === null) return undefined
+    this.#latest = null
+    this.#subscription.consumedAll()
+    if (equalBytes(reply, this.#shown)) return undefined
+    this.#shown = reply
+    return reply
+  }
+
+  protected override discard(): void {
+    this.#latest = null
+  }
+
+  protected override stop(): void {
+    if (this.#signal !== undefined) removeAbortListener(this.#signal, this.#onAbort)
+    this.#subscription.end()
+  }
+}
+
+class AnswerSubscription extends SubscriptionRequest {
+  /** The first answer includes all earlier commands, so later ones need not wait for the subscription. */
+  readonly initial = true
+  readonly #call: Uint8Array
+  readonly #answers: LiveAnswers
+  #unknownSince: number | null = null
+
+  constructor(owner: SubscriptionOwner, call: Uint8Array, answers: LiveAnswers) {
+    super(owner, null)
+    this.#call = call
+    this.#answers = answers
+  }
+
+  override answered(frame: Uint8Array, from: Connection): void {
+    if (frame[4] !== clientFrameKind.entries) throw unexpectedReply()
+    if (this.connection !== from) return
+    const { body } = readEntries(frame)
+    this.revision = 0
+    this.#unknownSince = null
+    this.unreadBytes += body.length
+    this.accepted()
+    this.#answers.receive(new Uint8Array(body))
+  }
+
+  consumedAll(): void {
+    this.consumed(this.unreadBytes)
+  }
+
+  override refused(reply: ErrorReply, from: Connection): void {
+    if (reply.reason !== 'unknown-name' || !this.hasBegun) return super.refused(reply, from)
+    const now = this.context.env.now()
+    this.#unknownSince ??= now
+    super.refused(now - this.#unknownSince < unknownQueryPatienceMs ? { ...reply, code: 'UNAVAILABLE' } : reply, from)
+  }
+
+  protected override transmit(connection: Connection): void {
+    connection.send(writeWatch({ number: this.number, fresh: true, credit: this.grant(), body: this.#call }))
+  }
+
+  protected override fail(reason: () => StrettoError): void {
+    this.#answers.fail(reason())
+  }
+}

@@ -1,0 +1,68 @@
+// Watches one function of the application on one node: counts and times its runs, and reports its faults.
+import { formatDuration } from '../../base/duration-text.ts'
+import type { Env } from '../../base/env.ts'
+import { isError } from '../../base/errors.ts'
+import { LatencyHistogram } from '../../base/latency-histogram.ts'
+import { stringOfThrown } from '../../base/message-text.ts'
+import { CircuitBreaker, slowRunMs } from './circuit-breaker.ts'
+
+export type FunctionKind = 'command' | 'query' | 'timer' | 'effect'
+
+/** Something that the application's developers or operators should know. */
+export interface MachineWarning {
+  readonly cause: 'failed' | 'slow' | 'suspended' | 'lost-attempt' | 'undeclared' | 'paused' | 'clock'
+  readonly kind?: FunctionKind | 'table'
+  readonly name?: string
+  readonly text: string
+  /** With the cause `failed`: what the function has thrown. */
+  readonly error?: unknown
+}
+
+export interface MonitorParts {
+  readonly env: Env
+  readonly warn: (warning: MachineWarning) => void
+}
+
+/** There is one for each declared name, so no input can add a series to the metrics. */
+export class FunctionMonitor {
+  readonly kind: FunctionKind
+  readonly name: string
+  /** Invalid input and suspended calls count as refused. */
+  readonly counts = { ok: 0, refused: 0, failed: 0 }
+  readonly durations = new LatencyHistogram()
+  readonly breaker = new CircuitBreaker()
+  readonly #parts: MonitorParts
+
+  constructor(kind: FunctionKind, name: string, parts: MonitorParts) {
+    this.kind = kind
+    this.name = name
+    this.#parts = parts
+  }
+
+  /** Call it when the function has returned or thrown. Returns for how long it has blocked the event loop. */
+  onReturned(begunAt: number, input: Uint8Array | null): number {
+    const endedAt = this.#parts.env.now()
+    const durationMs = endedAt - begunAt
+    if (durationMs >= slowRunMs) {
+      this.breaker.onSlowRun({ input: input && new Uint8Array(input), endedAt, durationMs })
+      this.warn('slow', `has blocked this node for ${formatDuration(Math.round(durationMs))}: divide its work`)
+    }
+    return durationMs
+  }
+
+  onFailed(error: unknown): void {
+    this.counts.failed++
+    const stack = isError(error) ? error.stack : undefined
+    this.warn('failed', `has failed: ${typeof stack === 'string' ? stack : stringOfThrown(error)}`, error)
+  }
+
+  onLeadershipLost(): void {
+    const ms = Math.round(this.breaker.onLeadershipLost(this.#parts.env.now()))
+    if (ms > 0) this.warn('suspended', `has cost this node its leadership, and is suspended for ${formatDuration(ms)}`)
+  }
+
+  warn(cause: MachineWarning['cause'], predicate: string, error?: unknown): void {
+    const { kind, name } = this
+    this.#parts.warn({ cause, kind, name, text: `the ${kind} ${name} ${predicate}`, error })
+  }
+}

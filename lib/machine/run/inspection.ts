@@ -1,0 +1,146 @@
+// Answers the calls of administrators (`../administration.ts`). They reach stored names that no release declares.
+import { refuseInput } from '../../base/errors.ts'
+import { quote } from '../../base/message-text.ts'
+import { parseCount } from '../../client/options.ts'
+import type {
+  AdministrationQueries,
+  ListedTask,
+  ListingPage,
+  ListingRequest,
+  StateName,
+  TaskCancellation,
+  TaskKind
+} from '../administration.ts'
+import { machineNamePattern } from '../define.ts'
+import type { MachineDefinition } from '../definition.ts'
+import { packValue, unpackValue } from '../values.ts'
+import { decodeRowKey, encodePrefix, encodeRowKey, keySpace, rangeUnder, tablePrefix, taskGroupOf } from './keys.ts'
+import type { RowSource, RowTarget, StoredRow } from './stored-rows.ts'
+import { deleteTask, dueDateOf, parseTaskEntry, readTask, readTaskData } from './tasks.ts'
+
+interface Inspected {
+  readonly rows: RowSource
+  readonly definition: MachineDefinition
+  readonly pausesTasks: boolean
+}
+
+const pageItemsMax = 1_000
+const pageBytesWanted = 1_048_576
+
+/** Throws for malformed input. */
+export function administrationQuery(name: string, input: unknown, inspected: Inspected): unknown {
+  const { rows, definition, pausesTasks } = inspected
+  const knownName = (kind: StateName['kind'], wanted: string): string => {
+    if (namesOfKind(kind, rows, definition).includes(wanted)) return wanted
+    refuseInput(`the machine has no ${kind} ${quote(wanted)}`)
+  }
+  const queries: AdministrationQueries = {
+    overview: () => ({
+      commands: Object.keys(definition.commands),
+      queries: Object.keys(definition.queries),
+      names: stateNames(rows, definition),
+      pausesTasks
+    }),
+    rows(request) {
+      const table = tablePrefix(knownName('table', request.name))
+      return pageOf(rows, table + encodePrefix(request.prefix ?? []), request, ({ key, value }) => ({
+        key: decodeRowKey(key.slice(table.length)),
+        value: unpackValue(value)
+      }))
+    },
+    tasks(request) {
+      const group = checkedGroup(request.kind, knownName(request.kind, request.name))
+      const space = request.failing === true ? keySpace.failing : keySpace.queue
+      return pageOf(rows, space + group, request, ({ key }) => listedTask(rows, key))
+    }
+  }
+  return dispatch(queries, name, input)
+}
+
+/** Throws for malformed input. */
+export function administrationCommand(name: string, input: unknown, rows: RowTarget): unknown {
+  const cancel = (request: TaskCancellation): number => {
+    const group = checkedGroup(request.kind, request.name)
+    if (request.keys.length > pageItemsMax) refuseInput(`one call cancels at most ${pageItemsMax} tasks`)
+    const tasks = [...new Set(request.keys.map(encodeRowKey))].flatMap(key => readTask(rows, group, key) ?? [])
+    for (const task of tasks) deleteTask(rows, task)
+    return tasks.length
+  }
+  return dispatch({ cancel }, name, input)
+}
+
+function dispatch(calls: object, name: string, input: unknown): unknown {
+  if (!Object.hasOwn(calls, name)) refuseInput(`this node has no administrative call ${quote(name)}`)
+  return Reflect.get(calls, name)(input)
+}
+
+function checkedGroup(kind: TaskKind, name: string): string {
+  if ((kind === 'timer' || kind === 'effect') && machineNamePattern.test(name)) return taskGroupOf(kind, name)
+  refuseInput('the call must name a timer or an effect')
+}
+
+/** Describes every declared or stored name. It reads a few rows for each, however many there are. */
+export function stateNames(rows: RowSource, definition: MachineDefinition): StateName[] {
+  const describe = (kind: StateName['kind'], name: string): StateName => {
+    const [queued, failing] = [keySpace.queue, keySpace.failing].map(space => {
+      const [first] = kind === 'table' ? [] : rows.scan(rangeUnder(space + taskGroupOf(kind, name)))
+      return first && parseTaskEntry(first.key).date
+    })
+    const earliestDue = queued === undefined ? null : new Date(Math.min(queued, failing ?? queued))
+    const isDeclared = definition.state[name]?.kind === kind
+    return { kind, name, isDeclared, earliestDue, hasFailingTasks: failing !== undefined }
+  }
+  const kinds = ['table', 'timer', 'effect'] as const
+  return kinds.flatMap(kind => namesOfKind(kind, rows, definition).map(name => describe(kind, name)))
+}
+
+function namesOfKind(kind: StateName['kind'], rows: RowSource, definition: MachineDefinition): string[] {
+  return [...declaredNames(kind, definition), ...undeclaredNames(kind, rows, definition)]
+}
+
+function declaredNames(kind: StateName['kind'], { state }: MachineDefinition): string[] {
+  return Object.keys(state).filter(name => state[name]!.kind === kind)
+}
+
+/** Reads only the gaps between the declared names, and so passes none of their deleted rows. */
+export function undeclaredNames(kind: StateName['kind'], rows: RowSource, definition: MachineDefinition): string[] {
+  const space = kind === 'table' ? keySpace.row : keySpace.task + kind[0]
+  const found: string[] = []
+  let last = ''
+  for (const next of [...declaredNames(kind, definition).sort(), '\xff']) {
+    while (last !== next) {
+      const [row] = rows.scan({ from: `${space}${last}\x01`, to: space + next })
+      last = row?.key.slice(space.length, row.key.indexOf('\0')) ?? next
+      if (row !== undefined) found.push(last)
+    }
+  }
+  return found
+}
+
+function pageOf<Item>(
+  rows: RowSource,
+  prefix: string,
+  { after, limit = 100 }: ListingRequest,
+  itemOf: (row: StoredRow) => Item
+): ListingPage<Item> {
+  const itemsMax = Math.min(pageItemsMax, parseCount(limit, 'limit', 1))
+  const from = after === undefined ? prefix : Buffer.from(String(after), 'base64url').toString('latin1')
+  if (!from.startsWith(prefix)) refuseInput('the cursor belongs to another list', { reason: 'bad-cursor' })
+  const items: Item[] = []
+  let bytes = 0
+  for (const row of rows.scan({ ...rangeUnder(prefix), from })) {
+    if (items.length === itemsMax || bytes >= pageBytesWanted)
+      return { items, cursor: Buffer.from(row.key, 'latin1').toString('base64url') }
+    items.push(itemOf(row))
+    bytes += packValue(items.at(-1)).length
+  }
+  return { items, cursor: null }
+}
+
+function listedTask(rows: RowSource, entry: string): ListedTask {
+  const { group, key } = parseTaskEntry(entry)
+  const task = readTask(rows, group, key)!
+  const { runAt, failures, lastError } = task
+  const data = readTaskData(rows, task)
+  return { key: decodeRowKey(key), due: dueDateOf(task), nextAttempt: new Date(runAt), failures, lastError, data }
+}

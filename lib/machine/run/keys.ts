@@ -1,0 +1,119 @@
+// The keys under which a defined machine stores its state, as strings with one character for each byte.
+//
+// The first byte names the space. All other first bytes are reserved, and `i` is meant for indexes.
+//
+//   r table 0 key                  the value of a row
+//   t kind name 0 key              a task (`tasks.ts`); the kind is `t` for a timer and `e` for an effect
+//   d kind name 0 key              the data of that task
+//   q kind name 0 runAt key        nothing: the tasks of a name in the order of their next attempts
+//   f kind name 0 due key          nothing: those that have failed, the oldest first
+//   a                              the key of the timer that a leader is attempting (`timer-runner.ts`)
+//   c                              about the latest date at which a task was stored (`clock-correction.ts`)
+//
+// An application's key is a sequence of parts, each with a byte for its type. Unlike the result of `tupleKey`, it can
+// therefore be decoded, and the log need not hold it twice. The format must never change.
+import type { TaskKind } from '../administration.ts'
+import type { RowKey } from '../definition.ts'
+import { loneSurrogatePattern } from '../values.ts'
+
+export const keySpace = { row: 'r', task: 't', data: 'd', queue: 'q', failing: 'f', attempt: 'a', clock: 'c' } as const
+
+/** `single` follows the only part of a tuple, which tells ['a'] from 'a'. */
+const type = { single: '\x01', string: '\x02', number: '\x03', date: '\x04' } as const
+const keyBytesMax = 4_096
+export const numberPartBytes = 9
+const bits = Buffer.alloc(8)
+// oxlint-disable-next-line no-control-regex -- a zero byte ends a string
+const [needsEncoding, stringEnd] = [/[^\x01-\x7f]/, /\0(?!\xff)/g]
+
+/** The keys from `from` up to but not including `to`. */
+export interface StoredRange {
+  readonly from: string
+  readonly to: string
+}
+
+/** No name, part or character begins with the byte 255. */
+export function rangeUnder(prefix: string): StoredRange {
+  return { from: prefix, to: `${prefix}\xff` }
+}
+
+export function tablePrefix(name: string): string {
+  return `${keySpace.row}${name}\0`
+}
+
+/** Stands for the timers or effects of one name, in each space of tasks. */
+export function taskGroupOf(kind: TaskKind, name: string): string {
+  return `${kind[0]}${name}\0`
+}
+
+/** The name in the group of a task, or in the stored key of a row. */
+export function nameIn(stored: string): string {
+  return stored.slice(1, stored.indexOf('\0'))
+}
+
+/** @throws TypeError, RangeError */
+export function encodeRowKey(key: RowKey): string {
+  const text = Array.isArray(key) && key.length === 1 ? encodeParts(key) + type.single : encodeParts(key)
+  if (text === '') throw new TypeError('a key needs at least one part')
+  return text
+}
+
+/** Returns the common beginning of all keys that have these first parts. @throws TypeError, RangeError */
+export function encodeParts(parts: RowKey): string {
+  const text = Array.isArray(parts) ? Array.from(parts, encodePart).join('') : encodePart(parts)
+  if (text.length > keyBytesMax) throw new RangeError(`a key has more than ${keyBytesMax} bytes`)
+  return text
+}
+
+/** A string also matches the strings that continue it. */
+export function encodePrefix(prefix: RowKey): string {
+  return typeof prefix === 'string' ? encodeParts(prefix).slice(0, -1) : encodeParts(prefix)
+}
+
+function encodePart(part: unknown): string {
+  if (typeof part === 'string') return `${type.string}${needsEncoding.test(part) ? escapedUtf8(part) : part}\0`
+  const number = typeof part === 'number' ? part : timeOfDate(part)
+  if (Number.isNaN(number)) throw new TypeError('a key must be a string, a number or a date, or an array of those')
+  // The bits of a double sort like its value once the sign is flipped, and for a negative number all other bits too.
+  bits.writeDoubleBE(-Math.abs(number))
+  if (number < 0) invertBits()
+  return (typeof part === 'number' ? type.number : type.date) + bits.toString('latin1')
+}
+
+/** Returns NaN for anything but a valid date. */
+export function timeOfDate(value: unknown): number {
+  return Object.prototype.toString.call(value) === '[object Date]' ? (value as Date).getTime() : Number.NaN
+}
+
+function escapedUtf8(text: string): string {
+  if (loneSurrogatePattern.test(text)) throw new TypeError('a key contains half of a surrogate pair')
+  return Buffer.from(text).toString('latin1').replaceAll('\0', '\0\xff')
+}
+
+export function decodeRowKey(text: string): RowKey {
+  const parts: (string | number | Date)[] = []
+  for (let at = 0; at < text.length; ) {
+    if (text[at] === type.single) return parts
+    if (text[at] === type.string) {
+      stringEnd.lastIndex = at
+      const end = stringEnd.exec(text)!.index
+      parts.push(Buffer.from(text.slice(at + 1, end).replaceAll('\0\xff', '\0'), 'latin1').toString())
+      at = end + 1
+    } else {
+      parts.push(text[at] === type.date ? new Date(numberPartAt(text, at)) : numberPartAt(text, at))
+      at += numberPartBytes
+    }
+  }
+  return parts.length === 1 ? parts[0]! : parts
+}
+
+export function numberPartAt(text: string, at: number): number {
+  bits.write(text.slice(at + 1, at + numberPartBytes), 'latin1')
+  if (bits[0]! >= 0x80) return -bits.readDoubleBE()
+  invertBits()
+  return bits.readDoubleBE()
+}
+
+function invertBits(): void {
+  for (let at = 0; at < bits.length; at++) bits[at]! ^= 0xff
+}

@@ -1,0 +1,218 @@
+// Keeps the answers of live queries current on one node.
+//
+// A run of a query records the keys and ranges that it reads. The query runs again only when one of them has changed
+// and a subscriber can take the answer. Equal calls share their runs. After each turn, live queries rest for as long as
+// it took, so that many changes cause one run, and commands keep at least half of the time.
+import { equalBytes } from '../../base/bytes.ts'
+import type { Cancel, Env } from '../../base/env.ts'
+import { asStrettoError, type StrettoError } from '../../base/errors.ts'
+import { keyText } from '../../protocol/kv/key-text.ts'
+import { StateFault } from '../../state/application/command-execution.ts'
+import { WatcherIndex } from '../../state/kv/watch/watcher-index.ts'
+import type { WatchFeed, WatchSink } from '../../state/watch-feed.ts'
+import type { StoredRange } from './keys.ts'
+import type { AppliedState, RowSource } from './stored-rows.ts'
+
+interface LiveQueriesParts {
+  readonly env: Env
+  readonly applied: AppliedState
+  /** @throws StrettoError if another node should be asked */
+  readonly reply: (call: Uint8Array, rows: RowSource) => Uint8Array
+}
+
+interface SharedQuery {
+  readonly call: Uint8Array
+  readonly subscribers: Set<Subscriber>
+  /** What the last run has read; null if that has changed since then. */
+  reads: readonly Dependency[] | null
+  reply: Uint8Array | null
+  interruptions: number
+}
+
+interface Dependency extends StoredRange {
+  readonly query: SharedQuery
+}
+
+interface Subscriber {
+  readonly number: number
+  readonly sink: WatchSink
+  readonly feed: WatchFeed
+  readonly query: SharedQuery
+  credit: number
+  sent: Uint8Array | null
+}
+
+const turnMs = 4
+const restMsMin = 5
+
+/** The live queries of all connections. */
+export class LiveQueries {
+  readonly #parts: LiveQueriesParts
+  readonly #queries = new Map<string, SharedQuery>()
+  readonly #index = new WatcherIndex<Dependency>()
+  /** The queries that may have something to send, the longest waiting first. */
+  readonly #due = new Set<SharedQuery>()
+  #timer: Cancel | null = null
+  #restsUntil = 0
+
+  constructor(parts: LiveQueriesParts) {
+    this.#parts = parts
+  }
+
+  onChanged(key: Uint8Array): void {
+    if (this.#queries.size === 0) return
+    const affected: SharedQuery[] = []
+    this.#index.find(keyText(key), ({ query }) => affected.push(query))
+    for (const query of affected) this.#invalidate(query)
+  }
+
+  /** The code or the version has changed. */
+  readonly invalidateAll = (): void => {
+    for (const query of this.#queries.values()) this.#invalidate(query)
+  }
+
+  close(error: StrettoError): void {
+    this.#timer?.()
+    for (const query of this.#queries.values()) this.#fail(query, error)
+  }
+
+  feed(sink: WatchSink): WatchFeed {
+    const subscribers = new Map<number, Subscriber>()
+    const feed: WatchFeed = {
+      get count() {
+        return subscribers.size
+      },
+      begin: (number, call, credit) => {
+        const subscriber = { number, sink, feed, query: this.#queryOf(call), credit, sent: null }
+        subscribers.set(number, subscriber)
+        subscriber.query.subscribers.add(subscriber)
+        this.#schedule(subscriber.query)
+      },
+      credit: (number, bytes) => {
+        const subscriber = subscribers.get(number)
+        if (subscriber === undefined) return
+        subscriber.credit += bytes
+        this.#schedule(subscriber.query)
+      },
+      end: number => {
+        const subscriber = subscribers.get(number)
+        if (subscribers.delete(number)) this.#unsubscribe(subscriber!)
+      },
+      drained: () => {
+        for (const { query } of subscribers.values()) this.#schedule(query)
+      },
+      close: () => {
+        for (const number of subscribers.keys()) feed.end(number)
+      }
+    }
+    return feed
+  }
+
+  #queryOf(call: Uint8Array): SharedQuery {
+    const id = keyText(call)
+    if (!this.#queries.has(id))
+      this.#queries.set(id, {
+        call: new Uint8Array(call),
+        subscribers: new Set(),
+        reads: null,
+        reply: null,
+        interruptions: 0
+      })
+    return this.#queries.get(id)!
+  }
+
+  #unsubscribe(subscriber: Subscriber): void {
+    const { query } = subscriber
+    query.subscribers.delete(subscriber)
+    if (query.subscribers.size > 0) return
+    this.#dropReads(query)
+    this.#queries.delete(keyText(query.call))
+  }
+
+  #invalidate(query: SharedQuery): void {
+    this.#dropReads(query)
+    this.#schedule(query)
+  }
+
+  #dropReads(query: SharedQuery): void {
+    for (const read of query.reads ?? []) this.#index.delete(read)
+    query.reads = null
+  }
+
+  #schedule(query: SharedQuery): void {
+    const { env } = this.#parts
+    this.#due.add(query)
+    this.#timer ??= env.after(Math.max(0, this.#restsUntil - env.now()), () => this.#turn())
+  }
+
+  #turn(): void {
+    const { env } = this.#parts
+    const begunAt = env.now()
+    for (const query of this.#due) {
+      this.#due.delete(query)
+      this.#update(query)
+      if (env.now() - begunAt >= turnMs) break
+    }
+    this.#restsUntil = env.now() + Math.max(restMsMin, env.now() - begunAt)
+    this.#timer = null
+    const [next] = this.#due
+    if (next !== undefined) this.#schedule(next)
+  }
+
+  #update(query: SharedQuery): void {
+    try {
+      for (const subscriber of query.subscribers) {
+        if (subscriber.credit <= 0 || !subscriber.sink.open) continue
+        if (query.reads === null) this.#run(query)
+        const body = query.reply!
+        if (subscriber.sent === body) continue
+        subscriber.sent = body
+        subscriber.credit -= body.length
+        subscriber.sink.entries(subscriber.number, { anew: true, last: true, body })
+      }
+    } catch (error) {
+      if (error instanceof StateFault) this.#due.add(query)
+      else this.#fail(query, asStrettoError(error))
+    }
+  }
+
+  #run(query: SharedQuery): void {
+    const { applied } = this.#parts
+    const reads: Dependency[] = []
+    const rows = recordingReads(applied.rows, range => reads.push({ ...range, query }))
+    const reply = applied.reading(() => this.#parts.reply(query.call, rows), query.interruptions++)
+    if (query.reply === null || !equalBytes(reply, query.reply)) query.reply = reply
+    query.interruptions = 0
+    query.reads = reads
+    for (const read of reads) this.#index.add(read)
+  }
+
+  #fail({ subscribers }: SharedQuery, error: StrettoError): void {
+    for (const { number, feed, sink } of subscribers) {
+      feed.end(number)
+      sink.ended(number, error)
+    }
+  }
+}
+
+/** A scan that ends at its limit depends only on the part of its range that it has passed. */
+function recordingReads(rows: RowSource, record: (range: StoredRange) => void): RowSource {
+  return {
+    get(key) {
+      record({ from: key, to: `${key}\0` })
+      return rows.get(key)
+    },
+    *scan(range, reverse) {
+      let passed = range
+      try {
+        for (const row of rows.scan(range, reverse)) {
+          passed = reverse ? { from: row.key, to: range.to } : { from: range.from, to: `${row.key}\0` }
+          yield row
+        }
+        passed = range
+      } finally {
+        record(passed)
+      }
+    }
+  }
+}

@@ -1,0 +1,122 @@
+// The code that one release of an application gives a node: its definition and the handlers of its effects.
+import { refuseInput } from '../../base/errors.ts'
+import { catchRejection } from '../../base/process/guard.ts'
+import { parseCount, parseMs, rejectUnknownOptions } from '../../client/options.ts'
+import type {
+  Effect,
+  EffectAttempt,
+  EffectHandler,
+  MachineDefinition,
+  MachineFunction,
+  RowKey,
+  Rows,
+  StateDeclaration,
+  Timer
+} from '../definition.ts'
+import { Refusal } from '../refusal.ts'
+import { tablePrefix, taskGroupOf } from './keys.ts'
+import { RuleRun, type RuleTerms } from './rule-run.ts'
+import type { RowSource } from './stored-rows.ts'
+import { dueDateOf } from './tasks.ts'
+
+export interface EffectSettings {
+  readonly handler: (data: never, attempt: EffectAttempt) => unknown
+  readonly timeoutMs: number
+  readonly concurrency: number
+}
+
+/** Calls the functions of a definition with their context. */
+export class MachineRelease {
+  readonly definition: MachineDefinition
+  readonly effects: ReadonlyMap<string, EffectSettings>
+  /** All runs share these handles, which act on the current one. */
+  readonly #state: object
+  #current: RuleRun | null = null
+
+  /** @throws StrettoError BAD_REQUEST unless there is a valid handler for each effect, and no other */
+  constructor(definition: MachineDefinition, handlers: object = {}) {
+    const declared = Object.entries(definition.state)
+    const given = new Map<string, EffectHandler>(Object.entries(handlers ?? {}))
+    const names = declared.filter(([, { kind }]) => kind === 'effect').map(([name]) => name)
+    this.definition = definition
+    this.effects = new Map(names.map(name => [name, settingsOf(name, given.get(name))]))
+    for (const name of given.keys()) if (!names.includes(name)) refuseInput(`the machine declares no effect ${name}`)
+    const handles = declared.map(([name, { kind }]) => [name, Object.freeze(this.#handle(kind, name))])
+    this.#state = Object.freeze(Object.setPrototypeOf(Object.fromEntries(handles), null))
+  }
+
+  /** Runs a command or a timer. The caller undoes its changes if it throws. */
+  runRule(rule: MachineFunction, input: unknown, version: number, terms: RuleTerms): unknown {
+    const context = {
+      state: this.#state,
+      version,
+      refuse: this.#refuse,
+      now: new Date(terms.date),
+      random: this.#random,
+      randomId: this.#randomId
+    }
+    const whole = terms.timer === undefined ? context : { ...context, due: dueDateOf(terms.timer) }
+    return this.#call(rule, whole, input, new RuleRun(terms.rows, terms))
+  }
+
+  runQuery(query: MachineFunction, input: unknown, version: number, rows: RowSource): unknown {
+    return this.#call(query, { state: this.#state, version, refuse: this.#refuse }, input, new RuleRun(rows, null))
+  }
+
+  #call(call: MachineFunction, context: object, input: unknown, run: RuleRun): unknown {
+    this.#current = run
+    try {
+      const result = call(context as never, input as never)
+      // The call fails in any case, so a rejection of the promise needs no report.
+      if (catchRejection(result, () => {})) throw new TypeError('it returns a promise: use an effect for I/O')
+      run.checkObjects()
+      return result
+    } finally {
+      this.#current = null
+    }
+  }
+
+  get #run(): RuleRun {
+    if (this.#current === null)
+      throw new TypeError('the state of a machine can be used only until its function returns')
+    return this.#current
+  }
+
+  readonly #random = (below: number): number => this.#run.random(below)
+  readonly #randomId = (): string => this.#run.nextId('')
+  readonly #refuse = (code: string, data?: unknown): never => {
+    throw new Refusal(code, this.definition.refusals[code]?.message, data)
+  }
+
+  #handle(kind: StateDeclaration['kind'], name: string): Rows<unknown, RowKey> | Timer<RowKey> | Effect<unknown> {
+    if (kind === 'table') return this.#table(tablePrefix(name))
+    const group = taskGroupOf(kind, name)
+    return kind === 'timer' ? this.#timer(group) : (data, options) => this.#run.addEffect(group, data, options)
+  }
+
+  #table(prefix: string): Rows<unknown, RowKey> {
+    return {
+      get: key => this.#run.get(prefix, key),
+      list: range => this.#run.list(prefix, range),
+      set: (key, value) => this.#run.set(prefix, key, value),
+      delete: key => this.#run.delete(prefix, key)
+    }
+  }
+
+  #timer(group: string): Timer<RowKey> {
+    return {
+      after: (key, duration) => this.#run.setTimerAfter(group, key, duration),
+      at: (key, date) => this.#run.setTimerAt(group, key, date),
+      get: key => this.#run.getTimer(group, key),
+      cancel: key => this.#run.cancelTimer(group, key)
+    }
+  }
+}
+
+function settingsOf(name: string, given: EffectHandler | undefined): EffectSettings {
+  const options = typeof given === 'function' ? { handler: given } : given
+  if (typeof options?.handler !== 'function') refuseInput(`\`effects\` needs a function for the effect ${name}`)
+  rejectUnknownOptions(options, ['handler', 'timeout', 'concurrency'])
+  const { handler, timeout = '30s', concurrency = 16 } = options
+  return { handler, timeoutMs: parseMs(timeout, 'timeout'), concurrency: parseCount(concurrency, 'concurrency', 1) }
+}

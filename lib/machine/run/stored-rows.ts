@@ -1,0 +1,72 @@
+// How the parts of a defined machine read and write stored rows, and the rows that a node has applied.
+import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
+import type { TableView } from '../../state/application/table-machine.ts'
+import type { OrderedKeys } from '../../storage/rows/ordered-keys.ts'
+import type { StoredRange } from './keys.ts'
+
+export interface StoredRow {
+  readonly key: string
+  readonly value: Uint8Array
+}
+
+export interface RowChange {
+  readonly key: string
+  /** Null deletes the row. */
+  readonly value: Uint8Array | null
+}
+
+export interface RowSource {
+  get(key: string): Uint8Array | null
+  /** Rows must not change during the iteration. */
+  scan(range: StoredRange, reverse?: boolean): Iterable<StoredRow>
+}
+
+export interface RowTarget extends RowSource {
+  /** Null deletes the row. */
+  put(key: string, value: Uint8Array | null): void
+}
+
+export interface AppliedState {
+  readonly revision: number
+  /** They can be read only within `reading`. */
+  readonly rows: RowSource
+  /**
+   * @param turn - How often this read has been interrupted before.
+   * @throws StrettoError if a row cannot be read; StateFault if the read must be repeated in another turn
+   */
+  reading<Result>(read: () => Result, turn: number): Result
+}
+
+export function rowSourceOf(view: TableView): RowSource {
+  return {
+    get: key => view.get(keyBytes(key)),
+    *scan({ from, to }, reverse) {
+      if (from >= to) return
+      for (const [key, value] of view.range({ start: keyBytes(from), end: keyBytes(to), reverse }))
+        yield { key: keyText(key), value }
+    }
+  }
+}
+
+export function firstRows(rows: Iterable<StoredRow>, limit: number): StoredRow[] {
+  const found: StoredRow[] = []
+  if (limit > 0) for (const row of rows) if (found.push(row) >= limit) break
+  return found
+}
+
+const changesPerLook = 32
+
+/** Scans changes in memory, and leaves out the deletions. */
+export function* scanOrdered(
+  ordered: OrderedKeys<RowChange>,
+  { from, to }: StoredRange,
+  reverse: boolean
+): Generator<StoredRow, undefined> {
+  for (;;) {
+    const changes = reverse ? ordered.below(to, changesPerLook, from) : ordered.above(from, changesPerLook, to)
+    for (const { key, value } of changes) if (value !== null) yield { key, value }
+    if (changes.length < changesPerLook) return
+    if (reverse) to = changes.at(-1)!.key
+    else from = `${changes.at(-1)!.key}\0`
+  }
+}

@@ -1,0 +1,31 @@
+// The applied state of a defined machine in memory, in place of the sorted tables of a node.
+import type { Outcome } from '../../protocol/command-result.ts'
+import { keyText } from '../../protocol/kv/key-text.ts'
+import { OrderedKeys } from '../../storage/rows/ordered-keys.ts'
+import { applyOutcome } from '../run/outcome.ts'
+import { type AppliedState, type RowChange, type RowSource, type StoredRow, scanOrdered } from '../run/stored-rows.ts'
+
+/** One replica without a disk. */
+export class MemoryState implements AppliedState {
+  revision = 1
+  readonly #rows = new OrderedKeys<StoredRow>()
+  readonly rows: RowSource = {
+    get: key => this.#rows.get(key)?.value ?? null,
+    scan: (range, reverse = false) => scanOrdered(this.#rows, range, reverse)
+  }
+
+  reading<Result>(read: () => Result): Result {
+    return read()
+  }
+
+  apply(bytes: Uint8Array, onChange?: (change: RowChange) => void): Outcome {
+    const outcome = applyOutcome(bytes, this.revision, (keyBytes, value) => {
+      const key = keyText(keyBytes)
+      if (value === null) this.#rows.delete(key)
+      else this.#rows.set(key, { key, value })
+      onChange?.({ key, value })
+    })
+    this.revision = outcome.revision
+    return outcome
+  }
+}
