@@ -76,7 +76,9 @@ for (const fault of ['cut off', 'dead', 'dead before the first call'] as const) 
     const links = [...cluster.memoryNetwork.links].filter(({ host }) => host === 'c10')
     t.ok(links.length <= cluster.nodes.length + 2, `${links.length} links and dials`)
     balancer.targets = others
-    await sim.end(call, 3_000)
+    const failedDials = balancer.dials
+    t.ok(await cluster.runAsync(2_500, () => balancer.dials > failedDials), 'it dials again')
+    await sim.end(call, 500)
     const { dials } = balancer
     await sim.rest(10_000)
     t.equal(balancer.dials, dials, 'a client with a healthy node does not dial')

@@ -146,3 +146,20 @@ t.test('a live query continues after a rollback to a time before its index', t =
     )
   })
 )
+
+t.test('a live query reads a record again whose revision now stands for another value', t =>
+  new Site(1).run(async site => {
+    const index = createCollection(site.db, 'r/', 'json', { indexes: { n: ['n'] } }).by.n
+    const live = index.live({ limit: 100 })
+    await live.next()
+    const rollBack = site.snapshot()
+    await site.other.put('r/a', '{"n":1,"text":"lost"}')
+    await live.next()
+    for (let count = 0; count < 20; count++) await site.other.increment('unrelated')
+    await site.db.get('unrelated')
+    site.process.stalledUntil = site.world.now + 6_000
+    rollBack()
+    await site.other.put('r/a', '{"n":1,"text":"new"}')
+    t.strictSame((await live.next()).value!.entries[0]!.value, { n: 1, text: 'new' })
+  })
+)
