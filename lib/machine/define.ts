@@ -22,6 +22,19 @@ import type {
 /** Names become parts of stored keys, labels of metrics and methods of a client, which must not look like a promise. */
 export const machineNamePattern = /^(?!then$|toJSON$)[A-Za-z]\w{0,63}$/
 
+type MachineParts<State extends DeclaredState, Commands, Queries, Refusals extends DeclaredRefusals> = {
+  /** Needed only for a change of rules that must wait until all voters have it. The default is 1. */
+  readonly version?: number | undefined
+  /** The tables, timers and effects. Their names are stored with their data. */
+  readonly state: State
+  /** The functions that change the state. */
+  readonly commands: Commands & MachineFunctions<RuleContext<State, Refusals>>
+  /** The functions that read the state. */
+  readonly queries?: (Queries & MachineFunctions<ReadContext<State, Refusals>>) | undefined
+  /** The rule of each timer. */
+  readonly timers?: TimerRules<State, RuleContext<State, Refusals>> | undefined
+} & { readonly [Name in keyof State as State[Name]['kind'] extends 'timer' ? 'timers' : never]: unknown }
+
 /**
  * Defines a replicated state machine. Only the leader runs a command or a timer, and the log holds the outcome. So the
  * functions need not be deterministic, and a deploy can change them. They must be synchronous. Throws a StrettoError
@@ -40,17 +53,16 @@ export function defineMachine<
   State extends DeclaredState,
   Commands extends MachineFunctions<RuleContext<State, Refusals>>,
   Queries extends MachineFunctions<ReadContext<State, Refusals>>,
-  Refusals extends DeclaredRefusals = DeclaredRefusals
+  Refusals extends DeclaredRefusals
 >(
-  given: {
-    readonly version?: number | undefined
-    readonly state: State
-    readonly refusals?: Refusals | undefined
-    readonly commands: Commands & MachineFunctions<RuleContext<State, Refusals>>
-    readonly queries?: (Queries & MachineFunctions<ReadContext<State, Refusals>>) | undefined
-    readonly timers?: NoInfer<TimerRules<State, RuleContext<State, Refusals>>> | undefined
-  } & { readonly [Name in keyof State as State[Name]['kind'] extends 'timer' ? 'timers' : never]: unknown }
+  given: MachineParts<State, Commands, Queries, Refusals> & { readonly refusals: Refusals }
 ): MachineDefinition<State, Commands, Queries, Refusals>
+/** Defines a machine without declared refusals, whose `refuse` takes any code and data. */
+export function defineMachine<
+  State extends DeclaredState,
+  Commands extends MachineFunctions<RuleContext<State, DeclaredRefusals>>,
+  Queries extends MachineFunctions<ReadContext<State, DeclaredRefusals>>
+>(given: MachineParts<State, Commands, Queries, DeclaredRefusals>): MachineDefinition<State, Commands, Queries>
 export function defineMachine(given: object): MachineDefinition {
   const parts = given as Partial<Omit<MachineDefinition, 'kind'>>
   rejectUnknownOptions(parts, ['version', 'state', 'refusals', 'commands', 'queries', 'timers'])

@@ -18,6 +18,7 @@ export const strongFiles: readonly string[] = Object.entries({
   'embedded/thread': 'port-fetch',
   etcd: 'etcd-api',
   export: 'round-trip',
+  machine: 'formats live-queries rules tasks',
   network: 'peers ws-net',
   'network/tls': 'client',
   node: 'interleavings proposals replicator',
