@@ -1,0 +1,50 @@
+// One of three web servers that sell tickets, and that are the cluster themselves. Start each in a terminal of its own:
+//
+//   npx tsx examples/tickets/server.ts 1     (then 2 and 3)
+//
+// Open http://127.0.0.1:7201/ and http://127.0.0.1:7202/ side by side, and kill any one of the servers.
+import express, { type ErrorRequestHandler } from 'express'
+import { machineClient } from 'stretto/machine'
+import { startNode } from 'stretto/node'
+import { tickets } from './machine.ts'
+import { page } from './page.ts'
+
+const number = Number(process.argv[2] ?? 1)
+const firstPort = Number(process.env['PORT'] ?? 7201)
+const node = await startNode({
+  id: `n${number}`,
+  cluster: Object.fromEntries([1, 2, 3].map(each => [`n${each}`, `127.0.0.1:${firstPort + 2 + each}`])),
+  dataDir: `data/tickets/n${number}`,
+  machine: tickets,
+  // A mail service would get the id as its idempotency key, because a new leader may repeat an attempt.
+  effects: { mail: ({ to, text }, { id }) => console.log(`mail ${id} to ${to}: ${text}`) }
+})
+const { call, watch, isRefusal } = machineClient<typeof tickets>(node)
+
+const app = express().use(express.json())
+app.get('/', (_request, response) => response.send(page))
+// A real shop takes the buyer from its login. The machine validates the rest.
+app.post('/hold', async (request, response) => response.json(await call.hold(request.body)))
+app.post('/buy', async (request, response) => response.json(await call.buy(request.body)))
+app.get('/plan', async (_request, response) => {
+  const plans = watch.plan()
+  response.type('text/event-stream').on('close', () => void plans.return?.())
+  for await (const plan of plans) await new Promise(sent => response.write(`data: ${JSON.stringify(plan)}\n\n`, sent))
+})
+
+const answerError: ErrorRequestHandler = (error, _request, response, _next) => {
+  if (response.headersSent) return void response.end()
+  const status = isRefusal(error) ? 409 : error.reason === 'invalid-input' ? 400 : (error.status ?? 503)
+  response.status(status).json({ code: error.code, message: error.message })
+}
+
+await node.ready()
+const port = firstPort + number - 1
+const server = app.use(answerError).listen(port, '127.0.0.1', error => {
+  if (error) throw error
+  console.log(`listening on http://127.0.0.1:${port}/`)
+})
+process.once('SIGINT', () => {
+  server.close().closeAllConnections()
+  void node.stop()
+})
