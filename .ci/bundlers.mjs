@@ -1,4 +1,4 @@
-// The README's order.mjs in the bundles that docs/develop/embedded-store.md allows, and the client for web pages in a
+// The example order.mjs in the bundles that docs/develop/embedded-store.md allows, and the client for web pages in a
 // bundle. The argument is the bundler: esbuild, Rollup or webpack. All of them shake the tree, as they do by default.
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

@@ -1,4 +1,4 @@
-// Compiles LevelDB with the commands that docs/operate/requirements.md gives for Alpine on arm64, and runs the README's
+// Compiles LevelDB with the commands that docs/operate/requirements.md gives for Alpine on arm64, and runs the example
 // order.mjs with the result. This tries the commands of npm on the present platform, and not Alpine itself.
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'

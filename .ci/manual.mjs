@@ -15,10 +15,10 @@ export function withFreePort(program, ...options) {
   return program.replace('startStore({', `$& ${["listen: '127.0.0.1:0'", "ballast: '0'", ...options].join(', ')},`)
 }
 
-/** The README's order.mjs, with a new data directory for each run. `thread` is the code for that option. */
+/** The example order.mjs, with a new data directory for each run. `thread` is the code for that option. */
 export function orderProgram({ thread = false } = {}) {
-  const program = blockOf('README.md', 'js order.mjs').replace(/, listen: '.+?'/, '')
+  const program = blockOf('examples/README.md', 'js order.mjs').replace(/, listen: '.+?'/, '')
   return withFreePort(program, `thread: ${thread}`).replace("'data/orders'", '$& + crypto.randomUUID()')
 }
 
-export const orderOutput = blockOf('README.md', 'order 42 is placed')
+export const orderOutput = blockOf('examples/README.md', 'order 42 is placed')

@@ -1,5 +1,5 @@
 // The built package on each supported version of Node, fetched from the registry: the program starts a node, serves a client
-// and stops, the README's order.mjs runs, and a store runs in each way in which people start a process.
+// and stops, the example order.mjs runs, and a store runs in each way in which people start a process.
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,4 +1,4 @@
-// Installs the package with the current pnpm and the command of docs/operate/requirements.md, and runs the README's
+// Installs the package with the current pnpm and the command of docs/operate/requirements.md, and runs the example
 // order.mjs. pnpm hides the dependencies of stretto from the application, so a bundle has to find LevelDB elsewhere.
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'

@@ -34,8 +34,8 @@ t.test('no file requires itself, about which Rollup would warn', async t => {
   )
 })
 
-t.test("the README's order.mjs runs in a bundle that is minified and shaken", async t => {
-  const readme = readFileSync(join(dist, '../README.md'), 'utf8')
+t.test('the example order.mjs runs in a bundle that is minified and shaken', async t => {
+  const readme = readFileSync(join(dist, '../examples/README.md'), 'utf8')
   const [, program, output] = /```js order\.mjs\n(.*?)```.*?```text\n(.*?)```/s.exec(readme)!
   const contents = program!.replace(/listen: '.+?'/, "listen: '127.0.0.1:0', ballast: '0'")
   const outfile = join(project.directory, 'bundle.mjs')

@@ -40,6 +40,7 @@ t.test('strict TypeScript compiles without types of Node and without special set
      import { RateLimitStore } from 'stretto/express-rate-limit'
      import { SessionStore } from 'stretto/express-session'
      import { KeyvStore } from 'stretto/keyv'
+     export { defineMachine, machineClient } from 'stretto/machine'
      import { createCacheHandler } from 'stretto/next'
      import { runCoordinator } from 'stretto/node-cron'
      import { createQueue } from 'stretto/queue'
