@@ -38,22 +38,25 @@ export interface ClusterSnapshot {
 }
 
 /** Violated if it throws, or returns `false` or a string that explains the violation. Must not return a promise. */
-export type Invariant = (view: ClusterSnapshot) => string | boolean | void
+export type Invariant<View = ClusterSnapshot> = (view: View) => string | boolean | void
 
 /** An invariant with the name under which a violation is reported. */
-export interface NamedInvariant {
+export interface NamedInvariant<View = ClusterSnapshot> {
   readonly name: string
-  readonly check: Invariant
+  readonly check: Invariant<View>
 }
 
 /**
  * `linearizable`: a single machine could have given all results. `same-state`: machines that have executed the same
  * commands save the same bytes. Otherwise an invariant, named by its function or by `name`.
  */
-export type Check = 'linearizable' | 'same-state' | Invariant | NamedInvariant
+export type Check<View = ClusterSnapshot> = 'linearizable' | 'same-state' | Invariant<View> | NamedInvariant<View>
 
 /** Runs one invariant. @throws Violation with the name of the invariant */
-export function runInvariants(view: ClusterSnapshot, { name, check }: NamedInvariant): void {
+export function runInvariants<View extends { readonly now: number }>(
+  view: View,
+  { name, check }: NamedInvariant<View>
+): void {
   let result: unknown
   try {
     result = check(view)
@@ -68,10 +71,14 @@ export function runInvariants(view: ClusterSnapshot, { name, check }: NamedInvar
   if (result === false) throw new Violation(name, `it does not hold at ${Math.round(view.now)} ms`)
 }
 
+export interface SavedStates {
+  readonly machines: readonly Omit<MachineView, 'query'>[]
+}
+
 /** The first state seen at a revision is what all other machines must have there, while the same version is active. */
-export function checkEqualStates(): NamedInvariant {
+export function checkEqualStates(): NamedInvariant<SavedStates> {
   const seen = new Map<string, { readonly node: string; readonly digest: string; readonly text: string }>()
-  const check = ({ machines }: ClusterSnapshot): string | void => {
+  const check = ({ machines }: SavedStates): string | void => {
     for (const { node, revision, version, save } of machines) {
       const bytes = save()
       const digest = createHash('sha256').update(bytes).digest('base64')

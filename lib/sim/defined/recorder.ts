@@ -1,0 +1,117 @@
+// Gives each simulated node the production `DefinedMachine`, and reports what it does to the committed history.
+import type { Done } from '../../base/env.ts'
+import type { EffectHandler } from '../../machine/definition.ts'
+import { DefinedMachine } from '../../machine/run/defined-machine.ts'
+import type { MachineWarning } from '../../machine/run/function-monitor.ts'
+import { MachineHost } from '../../machine/run/host.ts'
+import { type EffectSettings, MachineRelease } from '../../machine/run/release.ts'
+import type { NodeId } from '../../raft/types.ts'
+import type { Executor } from '../../state/executor.ts'
+import type { CommandBatch, Outcomes } from '../../state/state-machine.ts'
+import type { RowStore } from '../../storage/rows/row-store.ts'
+import type { SimCluster } from '../cluster.ts'
+import type { MakeMachine } from '../node/machines.ts'
+import type { SimNode } from '../node/sim-node.ts'
+import { Violation } from '../oracle/violation.ts'
+import type { ProcessRun } from '../world/scheduler.ts'
+import { CommittedHistory, fingerprintOf } from './committed-history.ts'
+import type { Releases } from './releases.ts'
+
+/** The date at which a run begins, as in `testMachine`. */
+export const firstDate = Date.UTC(2030, 0)
+/** Small, so that commands also wait for the end of a flush. */
+const memtableBytesMax = 65_536
+
+/** The defined machines of one simulated cluster. */
+export class DefinedRecorder {
+  readonly history = new CommittedHistory()
+  readonly releases: Releases
+  readonly #upgraded = new Set<NodeId>()
+  /** As in production, a host lasts as long as its process. */
+  readonly #hosts = new WeakMap<ProcessRun, MachineHost>()
+  #cluster!: SimCluster
+
+  constructor(releases: Releases) {
+    this.releases = releases
+  }
+
+  /** Call it before the cluster runs. The date advances without a leader, so timers fall due during an outage. */
+  attach(cluster: SimCluster): void {
+    this.#cluster = cluster
+    for (const node of cluster.nodes) node.setWallClock(() => firstDate + cluster.world.now)
+  }
+
+  readonly make: MakeMachine = ({ node: id, store }) => {
+    const node = this.#cluster.nodes.find(each => each.id === id)!
+    const host = this.#hosts.get(node.processRun!) ?? this.#createHost(node)
+    this.#hosts.set(node.processRun!, host)
+    const machine = new RecordedMachine(host, store, this.history)
+    return { machine, revision: () => machine.revision }
+  }
+
+  upgrade(node: NodeId): void {
+    this.#upgraded.add(node)
+  }
+
+  rollBack(node: NodeId): void {
+    this.#upgraded.delete(node)
+  }
+
+  #createHost(node: SimNode): MachineHost {
+    const { current, earlier } = this.releases
+    const { definition, effects } = this.#upgraded.has(node.id) ? current : (earlier ?? current)
+    const handlers = Array.from(effects, ([name, settings]) => [name, this.#checkedHandler(name, settings)])
+    const warn = ({ cause, kind, text }: MachineWarning): void => {
+      if (cause === 'failed' && kind !== 'effect') this.#cluster.fail(new Violation('rule-failed', text))
+      else node.parts.warn(node, text)
+    }
+    return new MachineHost(new MachineRelease(definition, Object.fromEntries(handlers)), { env: node.env!, warn })
+  }
+
+  #checkedHandler(name: string, { handler, timeoutMs, concurrency }: EffectSettings): EffectHandler {
+    return {
+      timeout: timeoutMs,
+      concurrency,
+      handler: (data, attempt) => {
+        if (!this.history.hasEffect(name, attempt.id, data))
+          this.#cluster.fail(new Violation('IE3', `the effect ${name} ${attempt.id} runs, but is not committed`))
+        // An async handler continues before the next event.
+        this.#cluster.world.hasSettled = true
+        return handler(data, attempt)
+      }
+    }
+  }
+}
+
+class RecordedMachine extends DefinedMachine {
+  readonly #history: CommittedHistory
+
+  constructor(host: MachineHost, store: RowStore, history: CommittedHistory) {
+    super(host, store, memtableBytesMax)
+    this.#history = history
+  }
+
+  override createExecutor(wake: () => void): Executor {
+    const executor = super.createExecutor(wake)
+    const onOutcome = this.#history.followExecutor(this.revision)
+    const recorded = (outcome: Uint8Array | null, call?: Uint8Array): Uint8Array | null => {
+      if (outcome !== null) onOutcome(outcome, call)
+      return outcome
+    }
+    const [execute, work] = [executor.execute.bind(executor), executor.work.bind(executor)]
+    executor.execute = (call, terms) => recorded(execute(call, terms), call)
+    executor.work = terms => recorded(work(terms))
+    return executor
+  }
+
+  protected override execute(batches: readonly CommandBatch[], done: Done<readonly Outcomes[]>): void {
+    for (const batch of batches) this.#history.onCommitted(batch)
+    super.execute(batches, done)
+  }
+
+  protected override answer(call: Uint8Array): Uint8Array {
+    const reply = super.answer(call)
+    this.#history.onRead(fingerprintOf(call), reply, this.revision)
+    return reply
+  }
+}
