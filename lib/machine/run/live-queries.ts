@@ -73,6 +73,7 @@ export class LiveQueries {
 
   close(error: StrettoError): void {
     this.#timer?.()
+    this.#timer = null
     for (const query of this.#queries.values()) this.#fail(query, error)
   }
 
