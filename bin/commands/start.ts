@@ -17,13 +17,13 @@ import type { OpenLogger } from '../../lib/server/logger.ts'
 import type { Server } from '../../lib/server/server.ts'
 import { platformFinding } from '../../lib/storage/log/directory.ts'
 import { OpenError } from '../../lib/storage/log/errors.ts'
+import { addMachineOptions, type LoadedMachine, loadMachine } from '../support/machine/machine-options.ts'
 import { CommandError, exitCode } from '../support/process/exit-code.ts'
 import { tuneHeap } from '../support/process/heap-tuning.ts'
 import { aborted, stopOnSignal } from '../support/process/process-end.ts'
 import { StopDeadline } from '../support/process/stop-deadline.ts'
 
 const stopMsMax = 4_500
-const waitReadyOption = '--wait-ready'
 /** A node that waits for others must not hold up the start of its machine. */
 const waitReadyMsMax = 60_000
 /** A shell can pass SIGHUP on shortly before its terminal is closed. */
@@ -35,20 +35,23 @@ export function start(command: Command): void {
     command.option(`--${name}${value}`, summary)
     if (formerName !== undefined) command.addOption(new Option(`--${formerName}${value}`).hideHelp())
   }
-  command.option(waitReadyOption, 'tell systemd that the node has started once it is ready, or after a minute')
-  command.action(() => runStart(command))
+  const serverFlags = [...command.options]
+  addMachineOptions(command)
+  command.option('--wait-ready', 'tell systemd that the node has started once it is ready, or after a minute')
+  command.action(() => runStart(command, serverFlags))
 }
 
-async function runStart(command: Command): Promise<void> {
+async function runStart(command: Command, serverFlags: readonly Option[]): Promise<void> {
   process.umask(0o077)
   const hangups = new Hangups()
   const flags: Record<string, string | boolean> = {}
-  for (const option of command.options.filter(({ long }) => long !== waitReadyOption)) {
+  for (const option of serverFlags) {
     const name = option.attributeName()
     const value: unknown = command.getOptionValue(name)
     if (command.getOptionValueSource(name) !== 'cli') continue
     if (typeof value === 'string' || typeof value === 'boolean') flags[option.name()] = value
   }
+  const machine = await loadMachine(command.opts())
   const sources = { flags, env: process.env, directory: process.cwd(), foundClusters: new Map() }
   const stop = new AbortController()
   const halt = stop.signal
@@ -61,8 +64,11 @@ async function runStart(command: Command): Promise<void> {
       if (!halt.aborted) throw error
     })
     if (options !== undefined) {
+      if (machine !== null && options.etcdApi)
+        throw new UsageError("--etcd-api cannot be used with --machine: etcd's API needs the key-value store")
       const read = () => locateNode({ ...sources, isReload: true })
       await runNode(options, await begin(options), {
+        machine,
         halt,
         deadline,
         hangups,
@@ -103,6 +109,7 @@ async function beginProcess(
 }
 
 interface NodeProcess {
+  readonly machine: LoadedMachine | null
   readonly halt: AbortSignal
   readonly deadline: StopDeadline
   readonly hangups: Hangups
@@ -114,14 +121,14 @@ interface NodeProcess {
 async function runNode(
   options: ServerOptions,
   log: OpenLogger,
-  { halt, deadline, hangups, read, waitsUntilReady }: NodeProcess
+  { machine, halt, deadline, hangups, read, waitsUntilReady }: NodeProcess
 ): Promise<void> {
   reopenOnSignal(log, options)
   introduce(options, log.logger)
   warnOfExposure(options, log.logger)
   const finding = platformFinding()
   if (finding !== null) log.logger.warn({ event: 'finding' }, finding)
-  const server = await startNode(options, log.logger, halt)
+  const server = await startNode(options, machine, log.logger, halt)
   if (server === null) return
   void reportStart(server, options, waitsUntilReady, log.logger)
   let reloaded = Promise.resolve(options)
@@ -232,10 +239,22 @@ async function reloadOptions(
 }
 
 /** Null if the node was asked to stop while it started. */
-async function startNode(options: ServerOptions, log: Logger, halt: AbortSignal): Promise<Server | null> {
+async function startNode(
+  options: ServerOptions,
+  machine: LoadedMachine | null,
+  log: Logger,
+  halt: AbortSignal
+): Promise<Server | null> {
   const { startServer } = await import('../../lib/server/server.ts')
   try {
-    return await startServer(options, log, halt)
+    if (machine === null) return await startServer(options, log, halt)
+    const { createMachineServer } = await import('../../lib/embedded/local-server.ts')
+    halt.throwIfAborted()
+    const { server } = createMachineServer(machine, machine.tokens, options, log)
+    const stop = (): void => void server.stop().catch(() => {})
+    halt.addEventListener('abort', stop)
+    await server.start().finally(() => halt.removeEventListener('abort', stop))
+    return server
   } catch (error) {
     if (halt.aborted) return null
     throw startErrorOf(error, options) ?? error

@@ -43,10 +43,10 @@ export function connectInNode(conduct = ofLibrary): Connect {
   }
 }
 
-export function connectMachineInNode(): ConnectMachine {
+export function connectMachineInNode(conduct = ofLibrary): ConnectMachine {
   return (endpoints, options = {}, ...extra: unknown[]) => {
     warnOfExtraArguments('connectMachine', 2, extra)
-    const [netOf, plain] = readSecrets(options, ofLibrary)
+    const [netOf, plain] = readSecrets(options, conduct)
     const client = connectMachineOver(netOf)(endpoints, plain)
     warnOfClientVariables(options, ['token', 'tls'])
     return client

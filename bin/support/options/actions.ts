@@ -8,22 +8,34 @@ import { addClientOptions, type ClientOptions, useClient } from './client-option
 import type { Login } from './login-options.ts'
 
 /** What a verb does once the client is there. */
-export type Work = (db: Client<Uint8Array>, login: Login) => Promise<void>
+export type Work<Connection = Client<Uint8Array>> = (db: Connection, login: Login) => Promise<void>
 
-export interface Action<Options extends ClientOptions> {
+export interface Action<Options extends ClientOptions, Connection = Client<Uint8Array>> {
   /** Names of the arguments, such as `NAME [END]`. A last one like `[KEY...]` may be repeated. */
   readonly takes: string
   readonly summary: string
   /** Reads all that it needs before the client connects, so that the timeout does not run while a user types. */
-  readonly prepare: (names: readonly string[], options: Options) => Work | Promise<Work>
+  readonly prepare: (names: readonly string[], options: Options) => Work<Connection> | Promise<Work<Connection>>
 }
 
-export type Actions<Options extends ClientOptions> = Readonly<Record<string, Action<Options>>>
+export type Actions<Options extends ClientOptions, Connection = Client<Uint8Array>> = Readonly<
+  Record<string, Action<Options, Connection>>
+>
 
 /** @param verbDefault - The action of the command without arguments. */
 export function addActions<Options extends ClientOptions>(
   command: Command,
   actions: Actions<Options>,
+  verbDefault?: string
+): void {
+  addActionsWith(useClient, command, actions, verbDefault)
+}
+
+/** Like `addActions`, with the client that `use` opens and closes. */
+export function addActionsWith<Options extends ClientOptions, Connection>(
+  use: (options: ClientOptions, work: Work<Connection>) => Promise<void>,
+  command: Command,
+  actions: Actions<Options, Connection>,
   verbDefault?: string
 ): void {
   const name = command.name()
@@ -43,7 +55,7 @@ export function addActions<Options extends ClientOptions>(
     if (names.length < least) throw new UsageError(`the argument ${taken[names.length]} is missing: ${usage}`)
     const unexpected = takes.endsWith('...]') ? undefined : names[taken.length]
     if (unexpected !== undefined) throw new UsageError(`unexpected argument '${formatText(unexpected)}': ${usage}`)
-    await useClient(options, await prepare(names, options))
+    await use(options, await prepare(names, options))
   })
 }
 

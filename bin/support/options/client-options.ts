@@ -53,25 +53,32 @@ export function readEndpoints(text: string | undefined): string[] {
   })
 }
 
+export const commandConduct = {
+  // The secret is often in the environment anyway, and a command has to work with nodes of earlier releases.
+  verifiesNode: false,
+  warn: (text: string) => process.stderr.write(`${text}\n`),
+  tlsTerms: commandTlsTerms
+}
+
+/** Returns what a client of any machine needs to connect. @throws UsageError */
+export async function readConnection(options: ClientOptions) {
+  const endpoints = readEndpoints(options.endpoints)
+  const timeout = parseDuration(options.timeout)
+  const tls = clientTlsOf(options)
+  const login = await readLogin(options)
+  return { endpoints, login, settings: { timeout, tls, ...withLoginFiles(login, options) } }
+}
+
 /** Runs `run` with a client for binary values, and closes it. */
 export async function useClient(
   options: ClientOptions,
   run: (db: Client<Uint8Array>, login: Login) => Promise<void>,
   { isForMembership = false } = {}
 ): Promise<void> {
-  const endpoints = readEndpoints(options.endpoints)
-  const timeout = parseDuration(options.timeout)
-  const tls = clientTlsOf(options)
-  const login = await readLogin(options)
+  const { endpoints, login, settings } = await readConnection(options)
   const { connectInNode } = await import('../../../lib/client/node-connect.ts')
-  // The secret is often in the environment anyway, and a command has to work with nodes of earlier releases.
-  const connect = connectInNode({
-    verifiesNode: false,
-    warn: text => process.stderr.write(`${text}\n`),
-    tlsTerms: commandTlsTerms,
-    isForMembership
-  })
-  const db = connect(endpoints, { valueEncoding: 'bytes', timeout, tls, ...withLoginFiles(login, options) })
+  const connect = connectInNode({ ...commandConduct, isForMembership })
+  const db = connect(endpoints, { valueEncoding: 'bytes', ...settings })
   try {
     await run(db, login)
   } catch (error) {

@@ -156,6 +156,10 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
   lock: ['b/job -- true'],
   elect: ['b/job eve', 'b/job'],
   compact: ['1'],
+  // They refuse the key-value store, which test/bin/machine.test.ts checks.
+  call: null,
+  query: null,
+  machine: null,
   // Needs a login only.
   status: null,
   'wait-ready': null,

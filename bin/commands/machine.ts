@@ -1,0 +1,148 @@
+// `stretto machine ...`: lets an administrator list the state of a defined machine, and cancel timers and effects.
+import type { Command } from 'commander'
+import { UsageError } from '../../lib/base/usage-error.ts'
+import {
+  cancelTasks,
+  inspectMachine,
+  type ListedTask,
+  type MachineOverview,
+  type TaskKind
+} from '../../lib/machine/administration.ts'
+import type { MachineChannel } from '../../lib/machine/client.ts'
+import type { RowKey } from '../../lib/machine/definition.ts'
+import { type ListingOptions, prepareListing } from '../support/machine/listing.ts'
+import { formatTaggedJson, parseTaggedJson, tagged } from '../support/machine/tagged-json.ts'
+import { useMachine } from '../support/machine/use-machine.ts'
+import { type Actions, addActionsWith, type Work } from '../support/options/actions.ts'
+import {
+  formatBytes,
+  outputOf,
+  printJson,
+  printLine,
+  printResult,
+  printTable,
+  printValue
+} from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
+
+interface AdministrationOptions extends ListingOptions {
+  readonly failing?: boolean
+}
+
+const listingOptions = ['failing', 'limit', 'after'] as const
+
+const actions: Actions<AdministrationOptions, MachineChannel> = {
+  show: {
+    takes: '',
+    summary: 'list the names of the commands, queries, tables, timers and effects',
+    prepare: (_, options) => {
+      refuseOptions('show', options, listingOptions)
+      return async channel => printOverview(await inspectMachine(channel, 'overview'), options)
+    }
+  },
+  rows: {
+    takes: 'TABLE',
+    summary: 'list the rows of a table, in the order of their keys',
+    prepare: ([name], options) => {
+      refuseOptions('rows', options, ['failing'])
+      return prepareListing(options, {
+        readPage: (channel, page) => inspectMachine(channel, 'rows', { name: name!, ...page }),
+        noun: 'rows',
+        head: ['key', 'value'],
+        cellsOf: ({ key, value }) => [formatTaggedJson(key), formatBytes(formatTaggedJson(value))],
+        plainValueOf: ({ value }) => formatTaggedJson(value)
+      })
+    }
+  },
+  timers: {
+    takes: 'NAME',
+    summary: 'list the waiting timers of this name, the next one first',
+    prepare: ([name], options) => prepareTasks('timer', name!, options)
+  },
+  effects: {
+    takes: 'NAME',
+    summary: 'list the waiting effects of this name, the next one first',
+    prepare: ([name], options) => prepareTasks('effect', name!, options)
+  },
+  cancel: {
+    takes: 'timer|effect NAME KEY [KEY...]',
+    summary: 'cancel timers by their keys in JSON, or effects by their ids',
+    prepare: prepareCancel
+  }
+}
+
+export function machine(command: Command): void {
+  command
+    .option('--failing', 'timers, effects: list only those that have failed, the oldest first')
+    .option('--limit <n>', 'rows, timers, effects: list at most this many, and print a cursor if there are more')
+    .option('--after <cursor>', 'rows, timers, effects: continue the list that has printed this cursor')
+  addActionsWith(useMachine, command, actions)
+}
+
+/** Somebody who writes `cancel --failing` expects it to spare the other tasks. */
+function refuseOptions(
+  verb: string,
+  options: AdministrationOptions,
+  names: readonly (keyof AdministrationOptions)[]
+): void {
+  const given = names.find(name => options[name] !== undefined)
+  if (given !== undefined) throw new UsageError(`--${given} does not apply to '${verb}'`)
+}
+
+async function printOverview(overview: MachineOverview, options: AdministrationOptions): Promise<void> {
+  const output = outputOf(options)
+  if (output === 'json') return printJson(tagged(overview) as object)
+  const rows = [
+    ...overview.commands.map(name => ['command', name, '', '']),
+    ...overview.queries.map(name => ['query', name, '', '']),
+    ...overview.names.map(({ kind, name, earliestDue, hasFailingTasks, isDeclared }) => {
+      const notes = [...(hasFailingTasks ? ['failing'] : []), ...(isDeclared ? [] : ['stored, but not declared'])]
+      return [kind, name, earliestDue?.toISOString() ?? '', notes.join('; ')]
+    })
+  ]
+  if (output === 'value') for (const [kind, name] of rows) printValue(`${kind} ${name}`)
+  else {
+    await printTable(['kind', 'name', 'earliest due', 'notes'], rows)
+    if (overview.pausesTasks) printLine('timers and effects are paused on the node that has answered')
+  }
+}
+
+function prepareTasks(kind: TaskKind, name: string, options: AdministrationOptions): Work<MachineChannel> {
+  const { failing = false } = options
+  const isEffect = kind === 'effect'
+  // `cancel` takes a key in this form.
+  const keyText = ({ key }: ListedTask): string => (isEffect ? String(key) : formatTaggedJson(key))
+  return prepareListing<ListedTask>(options, {
+    readPage: (channel, page) => inspectMachine(channel, 'tasks', { kind, name, failing, ...page }),
+    noun: `${failing ? 'failing' : 'waiting'} ${kind}s`,
+    head: [...(isEffect ? ['id', 'data'] : ['key']), 'due', 'next attempt', 'failures', 'last error'],
+    cellsOf: task => [
+      keyText(task),
+      ...(isEffect ? [formatBytes(formatTaggedJson(task.data))] : []),
+      task.due.toISOString(),
+      task.nextAttempt.toISOString(),
+      String(task.failures),
+      task.lastError ?? ''
+    ],
+    plainValueOf: keyText
+  })
+}
+
+function prepareCancel(
+  [kind, name, ...texts]: readonly string[],
+  options: AdministrationOptions
+): Work<MachineChannel> {
+  refuseOptions('cancel', options, listingOptions)
+  if (kind !== 'timer' && kind !== 'effect') throw new UsageError(`cannot cancel '${kind}': write 'timer' or 'effect'`)
+  const keys = kind === 'effect' ? texts : texts.map(text => parseTaggedJson('the key', text) as RowKey)
+  const wanted = new Set(keys.map(key => formatTaggedJson(key))).size
+  return async channel => {
+    const cancelled = await cancelTasks(channel, { kind, name: name!, keys })
+    printResult(options, { cancelled }, cancelled, `cancelled ${cancelled} ${kind}${cancelled === 1 ? '' : 's'}`)
+    if (cancelled < wanted)
+      throw new CommandError(
+        exitCode.notFound,
+        `no ${kind} '${name}' was waiting for ${wanted - cancelled} of the keys`
+      )
+  }
+}

@@ -1,0 +1,120 @@
+// The values of a defined machine as JSON. A value that JSON lacks is an object with one field, whose name is a tag.
+// What a command prints is valid input, and means the same value. Only `undefined` is lost, as in `JSON.stringify`.
+import { parseJson } from '../../../lib/base/json.ts'
+import { errorText, UsageError } from '../../../lib/base/usage-error.ts'
+
+interface Tag {
+  readonly example: string
+  /** Returns undefined for invalid content. */
+  readonly read: (content: unknown) => unknown
+}
+
+const base64Pattern = /^[A-Za-z\d+/]*={0,2}$/
+const numberPattern = /^(NaN|-?(Infinity|\d+(\.\d+)?(e[+-]?\d+)?))$/
+/** A time without a zone would depend on the computer that runs the command. */
+const datePattern = /^(\d{4}|[+-]\d{6})-\d\d-\d\d(T[\d:.]+(Z|[+-]\d\d:\d\d))?$/
+
+const tags: Readonly<Record<string, Tag>> = {
+  $bigint: { example: '"12"', read: fromText(/^-?\d+$/, BigInt) },
+  $date: {
+    example: '"2030-01-31T12:00:00Z"',
+    read: content => (content === null ? new Date(Number.NaN) : fromText(datePattern, dateOf)(content))
+  },
+  $bytes: { example: '"aGk="', read: fromText(base64Pattern, bytesOf) },
+  $map: { example: '[["key",1]]', read: content => (isPairs(content) ? new Map(valuesOfPairs(content)) : undefined) },
+  $set: { example: '[1,2]', read: content => (Array.isArray(content) ? new Set(content.map(untagged)) : undefined) },
+  $number: { example: '"Infinity"', read: fromText(numberPattern, Number) },
+  $object: {
+    example: '[["$set","not a tag"]]',
+    read: content => (isPairs(content) ? Object.fromEntries(valuesOfPairs(content)) : undefined)
+  }
+}
+
+export const taggedJsonHelp = `Values that JSON lacks have a tag, in input and output:
+${Object.keys(tags)
+  .map(name => `  ${exampleOf(name)}`)
+  .join('\n')}`
+
+/** @param what - The name of the text in an error message. @throws UsageError */
+export function parseTaggedJson(what: string, text: string): unknown {
+  let json: unknown
+  try {
+    json = parseJson(text)
+  } catch (error) {
+    const advice = /^\s*([[{"]|$)/.test(text) ? errorText(error) : `write a string with its quotes, as in '"text"'`
+    throw new UsageError(`${what} is not valid JSON: ${advice}`)
+  }
+  return untagged(json)
+}
+
+export function formatTaggedJson(value: unknown, indent = 0): string {
+  return JSON.stringify(tagged(value), null, indent)
+}
+
+/** Returns a value that `JSON.stringify` writes without loss. */
+export function tagged(value: unknown): unknown {
+  if (typeof value === 'bigint') return { $bigint: String(value) }
+  if (Object.is(value, -0)) return { $number: '-0' }
+  if (isUnsafeNumber(value)) return { $number: String(value) }
+  if (typeof value !== 'object' || value === null) return value ?? null
+  if (Array.isArray(value)) return value.map(tagged)
+  if (value instanceof Date) return { $date: value.toJSON() }
+  if (value instanceof Uint8Array) return { $bytes: Buffer.from(value).toString('base64') }
+  if (value instanceof Map) return { $map: tagged([...value]) }
+  if (value instanceof Set) return { $set: tagged([...value]) }
+  const fields = Object.entries(value).flatMap(([name, field]): Field[] =>
+    field === undefined ? [] : [[name, tagged(field)]]
+  )
+  return isTagged(fields) ? { $object: fields } : Object.fromEntries(fields)
+}
+
+function untagged(json: unknown): unknown {
+  if (isUnsafeNumber(json))
+    throw new UsageError('a number beyond 2^53 would be rounded: write {"$bigint":"DIGITS"} or {"$number":"DIGITS"}')
+  if (typeof json !== 'object' || json === null) return json
+  if (Array.isArray(json)) return json.map(untagged)
+  const fields = Object.entries(json)
+  if (!isTagged(fields)) return Object.fromEntries(valuesOfPairs(fields))
+  const [name, content] = fields[0]!
+  const value = tags[name]!.read(content)
+  if (value === undefined) throw new UsageError(`invalid ${name}: write it like ${exampleOf(name)}`)
+  return value
+}
+
+type Field = readonly [name: string, value: unknown]
+type Pair = readonly [unknown, unknown]
+
+function isTagged(fields: readonly Field[]): boolean {
+  return fields.length === 1 && Object.hasOwn(tags, fields[0]![0])
+}
+
+function exampleOf(name: string): string {
+  return `{"${name}":${tags[name]!.example}}`
+}
+
+function isUnsafeNumber(value: unknown): value is number {
+  return typeof value === 'number' && !Number.isSafeInteger(Math.trunc(value))
+}
+
+function isPairs(content: unknown): content is readonly Pair[] {
+  return Array.isArray(content) && content.every(pair => Array.isArray(pair) && pair.length === 2)
+}
+
+function valuesOfPairs(pairs: readonly Pair[]): Pair[] {
+  return pairs.map(([key, value]) => [untagged(key), untagged(value)])
+}
+
+function fromText(pattern: RegExp, read: (text: string) => unknown): Tag['read'] {
+  return content => (typeof content === 'string' && pattern.test(content) ? read(content) : undefined)
+}
+
+function bytesOf(base64: string): Uint8Array | undefined {
+  return base64.length % 4 === 0 ? new Uint8Array(Buffer.from(base64, 'base64')) : undefined
+}
+
+function dateOf(text: string): Date | undefined {
+  const day = text.split('T')[0]!
+  // `Date` would turn February 30 into a day of March.
+  const exists = !Number.isNaN(Date.parse(text)) && new Date(day).getUTCDate() === Number(day.slice(-2))
+  return exists ? new Date(text) : undefined
+}

@@ -1,0 +1,48 @@
+// The JSON in which the commands read and print the values of a defined machine.
+import { deepStrictEqual } from 'node:assert'
+import fc from 'fast-check'
+import { t } from 'tap'
+import { formatTaggedJson, parseTaggedJson } from '../../bin/support/machine/tagged-json.ts'
+
+const parse = (text: string): unknown => parseTaggedJson('the input', text)
+
+t.test('what is printed is read as the same value', async t => {
+  const values = fc.anything({
+    key: fc.constantFrom('a', '$set', '$date', '$object', '$other', '__proto__', 'toJSON'),
+    values: [
+      fc.constant(null),
+      fc.string(),
+      fc.double(),
+      fc.bigInt(),
+      fc.date({ noInvalidDate: true }),
+      fc.uint8Array()
+    ],
+    withMap: true,
+    withSet: true,
+    maxKeys: 2
+  })
+  const property = fc.property(values, value => deepStrictEqual(parse(formatTaggedJson(value)), value))
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 500 }))
+  const rare = '[{"$date":null},{"$number":"-0"},{"$number":"NaN"}]'
+  t.equal(formatTaggedJson(parse(rare)), rare)
+  t.equal(formatTaggedJson([undefined, { $set: 1, a: undefined }]), '[null,{"$object":[["$set",1]]}]')
+})
+
+t.test('input that would have to be guessed is refused', async t => {
+  const invalid = {
+    $bigint: ['', '1.5', 1],
+    $date: ['1', '2030-02-30', '2030-01-01T12:00', '2030-01-01T25:00Z'],
+    $bytes: ['a', 'a b!'],
+    $map: [{}, [[1]]],
+    $set: ['ab'],
+    $number: ['', 'many'],
+    $object: [1]
+  }
+  for (const [tag, contents] of Object.entries(invalid)) {
+    for (const content of contents)
+      t.throws(() => parse(JSON.stringify({ [tag]: content })), { name: 'UsageError', message: `invalid ${tag}` })
+  }
+  t.throws(() => parse('[9007199254740993]'), { message: /would be rounded/ })
+  t.throws(() => parse('ada'), { message: /write a string with its quotes/ })
+  t.throws(() => parse('{a:1}'), { message: /^the input is not valid JSON/ })
+})

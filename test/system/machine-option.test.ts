@@ -1,0 +1,73 @@
+// `stretto cluster --machine` and `stretto start --machine`, in processes that load the module as a user's would.
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { t } from 'tap'
+import { freeBasePort } from '../helpers/cluster/free-base-port.ts'
+import { runCommand } from '../helpers/cluster/run-command.ts'
+import { Running } from '../helpers/cluster/running-command.ts'
+
+const source = `import { defineMachine, effect } from 'stretto/machine'
+export default defineMachine({
+  state: { mail: effect() },
+  commands: { send: ({ state }, to) => state.mail(to, { id: to }) },
+  queries: { ping: () => 'pong' }
+})
+// Like a pool of connections, this must not keep a stopped process alive.
+setInterval(() => {}, 1000)
+`
+const directory = t.testdir({
+  'mailer.mjs': `${source}export const effects = { mail: to => console.log('mail to', to) }`,
+  'unhandled.mjs': source,
+  'compiled.cjs': `exports.default = require('stretto/machine').defineMachine({ state: {}, commands: {} })
+    exports.effects = { fax() {} }`,
+  'other.mjs': 'export default {}',
+  'throws.mjs': "throw new Error('no settings')",
+  'typed.mts': 'export default 1 as number',
+  client: 'one\n',
+  admin: 'two\n'
+})
+const file = (name: string): string => join(directory, name)
+const mailer = ['--machine', file('mailer.mjs')]
+
+t.test('a cluster runs the module, with its tokens, and its effects unless they are paused', async t => {
+  const port = await freeBasePort(3)
+  const args = ['cluster', ...mailer, '--base-port', String(port), '--data-dir', file('data')]
+  const tokens = ['--client-token-file', file('client'), '--admin-token-file', file('admin')]
+  const run = (token: string, ...line: string[]) =>
+    runCommand([...line, '--token-file', file(token), '-o', 'value', '--endpoints', `127.0.0.1:${port}`])
+  let cluster = new Running([...args, ...tokens, '--pause-tasks'])
+  t.teardown(() => cluster.stop())
+  await cluster.printed(/stretto machine show --token-file .*admin.*\n.* call send JSON --.*\n.* query ping --/)
+  t.match(await run('client', 'call', 'send', '"ada"'), { code: 0, out: 'ada\n' })
+  t.match(await run('client', 'machine', 'show'), { code: 7 })
+  t.match(await run('admin', 'machine', 'effects', 'mail'), { code: 0, out: 'ada\n' })
+  t.equal(await cluster.stop(), 0)
+  t.notMatch(cluster.out, /mail to|greeting/)
+
+  cluster = new Running(args)
+  await cluster.printed(/mail to ada/)
+  t.equal(await cluster.stop(), 0)
+})
+
+t.test('a mistake gets one line, and leaves no data', async t => {
+  const cluster = ['cluster', '--base-port', String(await freeBasePort(3))]
+  const start = ['start', '--listen', '127.0.0.1:0']
+  const ofTypeScript = Reflect.get(process.features, 'typescript') ? 'exports no machine' : 'does not run TypeScript'
+  for (const [text = '', ...args] of [
+    ['no such file', ...cluster, '--machine', file('missing.mjs')],
+    ['exports no machine', ...cluster, '--machine', file('other.mjs')],
+    ['no settings', ...cluster, '--machine', file('throws.mjs')],
+    [ofTypeScript, ...cluster, '--machine', file('typed.mts')],
+    ['requires --client-token-file', ...cluster, ...mailer, '--admin-token-file', file('admin')],
+    ['requires --machine', ...start, '--client-token-file', file('client')],
+    ['cannot be used with --machine', ...start, ...mailer, '--etcd-api'],
+    ['mail', ...start, '--machine', file('unhandled.mjs')],
+    ['declares no effect fax', ...start, '--machine', file('compiled.cjs')]
+  ]) {
+    const command = new Running([...args, '--data-dir', file('unused')], { NODE_OPTIONS: '' })
+    t.teardown(() => command.stop())
+    t.equal(await command.ended(), 2, text)
+    t.match(command.err, new RegExp(`^stretto \\w+: .*${text}.*\n$`))
+    t.notOk(existsSync(file('unused')))
+  }
+})
