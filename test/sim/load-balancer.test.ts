@@ -75,7 +75,7 @@ for (const fault of ['cut off', 'dead', 'dead before the first call'] as const) 
     t.ok(balancer.dials < 35, `${balancer.dials} dials`)
     const links = [...cluster.memoryNetwork.links].filter(({ host }) => host === 'c10')
     t.ok(links.length <= cluster.nodes.length + 2, `${links.length} links and dials`)
-    balancer.targets = others
+    balancer.targets = others.filter(other => other !== cluster.leader)
     const failedDials = balancer.dials
     t.ok(await cluster.runAsync(2_500, () => balancer.dials > failedDials), 'it dials again')
     await sim.end(call, 500)
