@@ -1,14 +1,17 @@
 // `npm run bench:publish [-- DIRECTORY]`: measures the main tables of the performance page and the chart of the README.
 //
 // The directory keeps the JSON and the HTML of each run. A run whose JSON is there is not repeated, so the command can
-// continue after an interruption.
+// continue after an interruption. `--only NAME` writes a single table, and leaves the chart as it is.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { launcherFile, rootDirectory } from '../../bin/launcher.ts'
 import { assert } from '../../lib/base/assert.ts'
-import type { Result } from '../runner/result.ts'
+import type { Metric } from '../runner/metric.ts'
+import { comparedBy, type Result } from '../runner/result.ts'
+import { transferCpuTime } from '../workloads/transfer/transfer.ts'
 import { type ChartRow, comparisonChart } from './comparison-chart.ts'
 import { labelOf, markdownReport } from './markdown.ts'
 import { type BenchReport, withoutBaselines } from './report.ts'
@@ -19,6 +22,8 @@ interface Run {
   readonly chart?: readonly [peer: string, heading: string]
   /** Selects the results for the chart. */
   readonly isCharted?: (result: Result) => boolean
+  /** Each result gets a second row, which compares the systems by this figure. */
+  readonly secondMetric?: Metric
 }
 
 const besideEtcd = ['etcd', 'Beside etcd'] as const
@@ -49,29 +54,41 @@ const runs: Readonly<Record<string, Run>> = {
     chart: besidePostgres,
     isCharted: ({ parameters }) => parameters['multiple'] === 10
   },
+  transfer: {
+    options: 'transfer --calls branch,branches --peer postgres,transact,table',
+    secondMetric: transferCpuTime
+  },
   jobs: { options: 'jobs --peer redis', chart: ['redis', 'Beside BullMQ on a single Redis that syncs each write'] }
 }
 
-const directory = process.argv[2] ?? mkdtempSync(join(tmpdir(), 'stretto-publish-'))
+const { values, positionals } = parseArgs({ options: { only: { type: 'string' } }, allowPositionals: true })
+const chosen = Object.entries(runs).filter(([name]) => name === (values.only ?? name))
+if (chosen.length === 0) {
+  console.error(`invalid --only '${values.only}': use ${Object.keys(runs).join(', ')}`)
+  process.exit(2)
+}
+const directory = positionals[0] ?? mkdtempSync(join(tmpdir(), 'stretto-publish-'))
 mkdirSync(directory, { recursive: true })
 console.error(`The reports are kept in ${directory}.`)
 const page = new URL('docs/core/performance.md', rootDirectory)
 const chartRows: ChartRow[] = []
-for (const [name, { options, chart, isCharted = () => true }] of Object.entries(runs)) {
+for (const [name, { options, chart, isCharted = () => true, secondMetric }] of chosen) {
   const { machine, results } = measure(name, options)
+  const rows = [...results, ...(secondMetric ? results.map(result => comparedBy(result, secondMetric)) : [])]
   const place = new RegExp(`(?<=<!-- measured ${name} -->\n)[^]*?(?=<!-- end -->)`)
   const text = readFileSync(page, 'utf8')
   assert(place.test(text), `the performance page has a place for ${name}`)
   writeFileSync(
     page,
-    text.replace(place, () => markdownReport(`npm run bench -- --workloads ${options}`, machine, results))
+    text.replace(place, () => markdownReport(`npm run bench -- --workloads ${options}`, machine, rows))
   )
   for (const result of results.filter(isCharted)) {
     const comparison = result.comparisons.find(({ against }) => against === chart?.[0])
     if (comparison !== undefined) chartRows.push({ group: chart![1], label: labelOf(result), comparison })
   }
 }
-writeFileSync(new URL('docs/core/performance.svg', rootDirectory), comparisonChart(chartRows))
+if (values.only === undefined)
+  writeFileSync(new URL('docs/core/performance.svg', rootDirectory), comparisonChart(chartRows))
 
 function measure(name: string, options: string): Pick<BenchReport, 'machine' | 'results'> {
   const file = join(directory, `${name}.json`)

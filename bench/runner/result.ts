@@ -51,6 +51,12 @@ export function compareSystems(own: SystemResult, other: SystemResult, { name, k
   return { against: other.name, ratio, verdict: verdictOf(ratio?.rounds ?? []) }
 }
 
+/** The same result with only this figure, which then compares the systems. */
+export function comparedBy(result: Result, metric: Metric): Result {
+  const [own, ...others] = result.systems
+  return { ...result, metrics: [metric], comparisons: others.map(other => compareSystems(own!, other, metric)) }
+}
+
 /** Student's t for a confidence of 95 %, for 2 to 10 rounds. The last value is on the safe side for more rounds. */
 const studentFactors = [12.71, 4.3, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26]
 /** Two processes of one build can differ by this factor as long as they live, which their rounds do not show. */

@@ -57,14 +57,16 @@ export function requireCurrentBuild(what: string): void {
 interface Entries {
   './client': typeof import('../../lib/client/client.ts')
   './collection': typeof import('../../lib/collection/collection.ts')
+  './machine': typeof import('../../lib/machine/machine.ts')
   './node': typeof import('../../lib/embedded/embed.ts')
   './queue': typeof import('../../lib/queue/queue.ts')
 }
 
-/** Loads an entry point of a build, so that two releases are compared in the form that users run. */
+/** Loads an entry point of a build, so that two releases are compared in the form that users run. @throws UsageError */
 export function loadBuiltEntry<Name extends keyof Entries>(directory: string, entry: Name): Entries[Name] {
   const require = createRequire(resolve(directory, 'package.json'))
   const { exports } = require('./package.json') as { exports: Record<Name, { default: string }> }
+  if (!(entry in exports)) throw new UsageError(`${directory} has no stretto${entry.slice(1)}: name a later build`)
   // tsx would resolve the name of the package to the sources of this checkout.
   return require(exports[entry].default) as Entries[Name]
 }

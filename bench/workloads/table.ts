@@ -25,6 +25,7 @@ import { quietWorkload } from './quiet/quiet.ts'
 import { rushWorkload } from './rush.ts'
 import { busyWorkload } from './shop/busy.ts'
 import { pagesWorkload } from './shop/pages.ts'
+import { transferWorkload } from './transfer/transfer.ts'
 
 export const workloads: Readonly<Record<string, Workload>> = {
   'first-puts': firstPutsWorkload,
@@ -51,6 +52,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
   quiet: quietWorkload,
   contention: contentionWorkload,
   rush: rushWorkload,
+  transfer: transferWorkload,
   'at-size': atSizeWorkload,
   jobs: jobsWorkload,
   pages: pagesWorkload,
