@@ -30,12 +30,12 @@ const file = (name: string): string => join(directory, name)
 const mailer = ['--machine', file('mailer.mjs')]
 
 t.test('a cluster runs the module, with its tokens, and its effects unless they are paused', async t => {
-  const port = await freeBasePort(3)
-  const args = ['cluster', ...mailer, '--base-port', String(port), '--data-dir', file('data')]
+  const port = await freeBasePort(1)
+  const args = ['cluster', '--nodes', '1', '--base-port', String(port), '--data-dir', file('data')]
   const tokens = ['--client-token-file', file('client'), '--admin-token-file', file('admin')]
   const run = (token: string, ...line: string[]) =>
     runCommand([...line, '--token-file', file(token), '-o', 'value', '--endpoints', `127.0.0.1:${port}`])
-  let cluster = new Running([...args, ...tokens, '--pause-tasks'])
+  let cluster = new Running([...args, ...mailer, ...tokens, '--pause-tasks'])
   t.teardown(() => cluster.stop())
   await cluster.printed(/stretto machine show --token-file .*admin.*\n.* call send JSON --.*\n.* query ping --/)
   t.match(await run('client', 'call', 'send', '"ada"'), { code: 0, out: 'ada\n' })
@@ -45,7 +45,11 @@ t.test('a cluster runs the module, with its tokens, and its effects unless they 
   t.notMatch(cluster.out, /mail to|greeting/)
 
   cluster = new Running(args)
+  t.not(await cluster.ended(), 0, 'the key-value store does not take the data over')
+
+  cluster = new Running(args, { STRETTO_MACHINE: file('mailer.mjs'), STRETTO_ADMIN_TOKEN: 'of an application' })
   await cluster.printed(/mail to ada/)
+  t.match(cluster.err, /STRETTO_ADMIN_TOKEN is ignored: did you mean STRETTO_ADMIN_TOKEN_FILE/)
   t.equal(await cluster.stop(), 0)
 })
 

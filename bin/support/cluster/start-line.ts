@@ -15,11 +15,14 @@ export interface CreatedMember {
 export function printStartLine({ machine, id, directory, members }: CreatedMember): void {
   const list = members.map(member => `${member.id}=${member.address}`).join(',')
   const options = `id: '${id}', dataDir: '${directory}', cluster: '${list}'`
-  if (machine === 'application')
-    return printLine(formatText(`start it in the application: startNode({ ${options}, machine, ... })`))
+  const start = `stretto start --id ${id} --data-dir ${directory} --cluster ${list}`
+  if (machine === 'application') {
+    printLine(formatText(`start it in the application: startNode({ ${options}, machine, ... })`))
+    return printLine(formatText(`or, for a machine of defineMachine: ${start} --machine FILE ...`))
+  }
   const isLocal = members.every(({ address }) => isLoopback(parseAddress(address).host))
   const tls = isLocal ? '' : ` --tls-cert ${id}.crt --tls-key ${id}.key --tls-ca ca.crt --require-auth`
-  printLine(formatText(`start it with: stretto start --id ${id} --data-dir ${directory} --cluster ${list}${tls}`))
+  printLine(formatText(`start it with: ${start}${tls}`))
   printLine(formatText(`or in an application: startStore({ ${options}, ... })`))
   if (isLocal) return
   printLine(formatText(`certificates: stretto certs --cluster ${list}`))
