@@ -1,11 +1,12 @@
 // Writes the log of a new cluster. It is empty, or has the records that an application's machine must still execute.
 import { readU64 } from '../base/bytes.ts'
+import type { MachineMark } from '../base/machine-mark.ts'
 import type { BootstrappedCluster } from '../network/bootstrap.ts'
 import { blockHeaderBytes, cutBlock } from '../protocol/block.ts'
 import { writeMembership } from '../protocol/membership.ts'
 import { encodeProposal, recordKind, recordOffset } from '../protocol/record.ts'
 import { type ChainedLogId, type LogStart, lastIndexOf, type Membership } from '../raft/types.ts'
-import { writeBase } from '../storage/log/base-record.ts'
+import { baseFormatOf, writeBase } from '../storage/log/base-record.ts'
 import { baseKey, blockBound, blocksEnd } from '../storage/log/block-index.ts'
 import { type Level, synced } from '../storage/log/leveldb.ts'
 import { type TakeBlocks, writeBlocks } from './rewrite-log.ts'
@@ -38,14 +39,14 @@ interface Pause {
 export async function writeInitialLog(
   level: Level,
   base: LogStart,
-  { clusterId, membership }: BootstrappedCluster,
+  { clusterId, membership, ...mark }: BootstrappedCluster & MachineMark,
   earlier: EarlierLog | null,
   pause: Pause | null = null
 ): Promise<ChainedLogId> {
   // An interrupted attempt may have left blocks, perhaps of another history.
   const left = await level.keys({ gte: blockBound(0), lt: blocksEnd() }).all()
   const deletions = left.map(key => ({ type: 'del', key }) as const)
-  const value = writeBase({ base, clusterId, format: 2 })
+  const value = writeBase({ base, clusterId, format: baseFormatOf(mark, 2) })
   await level.batch([...deletions, { type: 'put', key: baseKey(), value }], synced)
   const { index, term, chain } = base
   let tail: ChainedLogId = { index, term, chain }

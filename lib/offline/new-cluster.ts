@@ -8,6 +8,7 @@
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from '../base/checksum/crc32.ts'
+import type { MachineMark } from '../base/machine-mark.ts'
 import { realEnv } from '../base/process/real-env.ts'
 import { syncDirectory } from '../base/process/sync-directory.ts'
 import { toPromise } from '../base/process/to-promise.ts'
@@ -27,7 +28,15 @@ import { isAbandoned, removeAbandoned } from './abandoned-files.ts'
 import { type AdoptedState, adoptState } from './adopt-state.ts'
 import { giveToOwnerOf } from './file-owner.ts'
 import { type EarlierLog, writeInitialLog } from './initial-log.ts'
-import { emptyStateOn, type RestoredSnapshot, restoreState, type StateDisk, stateDiskIn } from './state-directory.ts'
+import {
+  emptyStateOn,
+  type MachineKind,
+  markOfKind,
+  type RestoredSnapshot,
+  restoreState,
+  type StateDisk,
+  stateDiskIn
+} from './state-directory.ts'
 import { namingDirectory } from './temporary-directory.ts'
 
 export interface InitialMember {
@@ -46,6 +55,8 @@ interface StagedSnapshot extends RestoredSnapshot {
 export interface InitialContent {
   /** A snapshot of the state, in pieces or on disk; null if it is empty. */
   readonly snapshot: AsyncIterable<Uint8Array> | StagedSnapshot | null
+  /** The kind of machine, if there is no snapshot to show it. Default: `memory`. */
+  readonly kind?: MachineKind
   /** What the program of an application executes at its first start. Default: nothing. */
   readonly earlier?: EarlierLog | null
   /**
@@ -110,16 +121,17 @@ export async function createClusterWith(
     const membership = membershipOf(initialMembers)
     const clusterId = clusterIdOf(membership)
     const { incarnation } = initialMembers.find(member => member.id === id)!
-    const { machine, revision, tail } = await withLogDatabase(join(partial, 'log'), level =>
+    const { kind, revision, tail } = await withLogDatabase(join(partial, 'log'), level =>
       fillMember(disk, level, { membership, clusterId }, content)
     )
-    await writeInitialMetadata(join(partial, metadataName), { id, incarnation }, tail, clusterId)
+    await writeInitialMetadata(join(partial, metadataName), { id, incarnation, ...markOfKind(kind) }, tail, clusterId)
     await giveToOwnerOf(exists ? target : dirname(target), partial)
     await toPromise(done => syncDirectory(partial, done))
     if (exists) await moveContents(partial, target)
     else await rename(partial, target)
     await toPromise(done => syncDirectory(dirname(target), done))
     const members = initialMembers.map(({ id, address }) => ({ id, address }))
+    const machine = kind === 'key-value' ? kind : 'application'
     return { directory, machine, clusterId, id, incarnation, members, index: tail.index, revision }
   } catch (error) {
     await rm(partial, { recursive: true, force: true })
@@ -132,13 +144,14 @@ export async function fillMember(
   disk: StateDisk,
   level: Level,
   cluster: BootstrappedCluster,
-  { snapshot, earlier = null, users = 'kept', rebuildsIndexes, origin, revision, pauseMs }: InitialContent
-): Promise<Pick<NewCluster, 'machine' | 'revision'> & { readonly tail: ChainedLogId }> {
+  content: InitialContent
+): Promise<{ readonly kind: MachineKind; readonly revision: number; readonly tail: ChainedLogId }> {
+  const { snapshot, earlier = null, users = 'kept', rebuildsIndexes, origin, revision, pauseMs } = content
   const { clusterId } = cluster
   const membership = earlier?.membership ?? cluster.membership
   const restored = await installState(disk, stateDirectoryName(stateNumber), snapshot)
   const state = disk.state(stateDirectoryName(stateNumber))
-  const { last, kind } = restored ?? { last: logOrigin, kind: 'memory' }
+  const { last, kind } = restored ?? { last: logOrigin, kind: content.kind ?? 'memory' }
   const adopted =
     restored === null
       ? nothing
@@ -146,8 +159,9 @@ export async function fillMember(
   const start = earlier?.start ?? { ...last, chain: crc32(clusterId), machineVersion: adopted.machineVersion }
   const pause =
     pauseMs === undefined ? null : { ms: pauseMs, stateTime: adopted.time, endsLeases: kind === 'key-value' }
-  const tail = await writeInitialLog(level, { ...start, membership, state: stateNumber }, cluster, earlier, pause)
-  return { machine: kind === 'key-value' ? kind : 'application', revision: adopted.revision, tail }
+  const base = { ...start, membership, state: stateNumber }
+  const tail = await writeInitialLog(level, base, { ...cluster, ...markOfKind(kind) }, earlier, pause)
+  return { kind, revision: adopted.revision, tail }
 }
 
 /** Creates the state directory `name`, in place of what an interrupted attempt may have left. */
@@ -169,7 +183,11 @@ async function installState(
  * Writes the empty state and log of a member that waits for a snapshot, in place of what an
  * interrupted restore has left.
  */
-export async function emptyMember(disk: StateDisk, level: Level, cluster: BootstrappedCluster): Promise<ChainedLogId> {
+export async function emptyMember(
+  disk: StateDisk,
+  level: Level,
+  cluster: BootstrappedCluster & MachineMark
+): Promise<ChainedLogId> {
   const base = initialLogStart({ ...cluster, membership: noMembership })
   await emptyStateOn(disk, stateDirectoryName(base.state))
   return writeInitialLog(level, base, cluster, null)
@@ -231,7 +249,7 @@ function membershipOf(initialMembers: readonly InitialMember[]): Membership {
 
 async function writeInitialMetadata(
   file: string,
-  identity: { readonly id: NodeId; readonly incarnation: string },
+  identity: { readonly id: NodeId; readonly incarnation: string } & MachineMark,
   { index, term, chain }: ChainedLogId,
   clusterId: string
 ): Promise<void> {

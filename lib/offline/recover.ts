@@ -22,7 +22,7 @@ import { type Level, readKeys, synced } from '../storage/log/leveldb.ts'
 import type { SnapshotSource } from '../storage/snapshot.ts'
 import { type DirectoryCheck, withDirectoryCheck } from './check-directory.ts'
 import { hasUnusedBlocks, readLog } from './check-log.ts'
-import { isOfApplication } from './directory-owner.ts'
+import { isOfApplication, isOfDefinedMachine } from './directory-owner.ts'
 import { describeDirectory, type MemberFacts, membersOf } from './inspect.ts'
 import {
   createClusterFromState,
@@ -327,12 +327,13 @@ async function recoverApplication(
   const reachesBeyondState = log.recovered!.blockIndex.tail.index > applied
   const earlier = { start: base, forEachBatch: (take: TakeBlocks) => forEachBlockBatch(log, take) }
   const terms = { ...target, earlier: reachesBeyondState || applied === 0 ? earlier : null }
-  if (applied === 0) return createClusterFromState({ ...terms, snapshot: null })
+  const kind = isOfDefinedMachine(log) ? 'defined' : 'tables'
+  if (applied === 0) return createClusterFromState({ ...terms, kind, snapshot: null })
   const name = state!.name
   const isInMemory = await exists(join(survivor, name, memoryStateName))
   const machine = isInMemory
     ? stateMachineOf(stateIn(join(survivor, name)), 'memory')
-    : stateMachineOf(stateIn(join(scratch, name)), 'tables')
+    : stateMachineOf(stateIn(join(scratch, name)), kind)
   try {
     await toPromise(done => machine.open(error => done(error)))
     const source = await toPromise<SnapshotSource | null>(done => machine.snapshot(done))

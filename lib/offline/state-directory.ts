@@ -3,6 +3,7 @@
 import { join } from 'node:path'
 import type { Env } from '../base/env.ts'
 import { StrettoError } from '../base/errors.ts'
+import type { MachineMark } from '../base/machine-mark.ts'
 import { realEnv } from '../base/process/real-env.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import type { LogId } from '../raft/types.ts'
@@ -11,17 +12,21 @@ import { fromMemoryMachine } from '../state/application/in-memory-machine.ts'
 import { isMemorySnapshot } from '../state/application/in-memory-snapshot.ts'
 import type { StateContext } from '../state/application/memory-machine.ts'
 import { memoryStateName, type StateFile } from '../state/application/state-file.ts'
-import { fromTableMachine } from '../state/application/table-machine-adapter.ts'
+import { TableState } from '../state/application/table-state.ts'
 import { KvMachine } from '../state/kv/kv-machine.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { AtomicStateFile } from '../storage/files/atomic-state-file.ts'
 import { createStateFiles } from '../storage/files/state-files.ts'
 import { type Directory, FileDirectory } from '../storage/log/directory.ts'
 import type { RowStore } from '../storage/rows/row-store.ts'
-import { isApplicationStream } from '../storage/rows/snapshot-stream.ts'
+import { ownerOfStream } from '../storage/rows/snapshot-stream.ts'
 
-/** `tables` and `memory`: those of an application. */
-export type MachineKind = 'key-value' | 'tables' | 'memory'
+/** All but the first are those of an application. */
+export type MachineKind = 'key-value' | 'tables' | 'memory' | 'defined'
+
+export function markOfKind(kind: MachineKind): MachineMark {
+  return kind === 'defined' ? { isDefinedMachine: true } : {}
+}
 
 /** The files of one state, in a real directory or on a simulated disk. */
 export interface StateLocation {
@@ -59,7 +64,8 @@ export function stateMachineOf({ env, rows, file }: StateLocation, kind: Machine
     let state: Uint8Array = new Uint8Array()
     // It accepts the form of any version, and saves the state in the form in which it was loaded.
     const machine = {
-      ...withoutProgram,
+      apply: refuse,
+      query: refuse,
       version: applicationVersionMax,
       save: () => state,
       load(bytes: Uint8Array, context?: StateContext): void {
@@ -69,14 +75,23 @@ export function stateMachineOf({ env, rows, file }: StateLocation, kind: Machine
     }
     return fromMemoryMachine(machine, file(), env)
   }
-  const store = rows()
-  return kind === 'tables' ? fromTableMachine(withoutProgram, store, env) : new KvMachine(store, env)
+  if (kind === 'key-value') return new KvMachine(rows(), env)
+  return new TablesWithoutProgram(rows(), env, Number.POSITIVE_INFINITY, markOfKind(kind))
 }
 
 const refuse = (): never => {
   throw new StrettoError('BAD_REQUEST', 'only the program of the application can execute commands')
 }
-const withoutProgram = { apply: refuse, query: refuse }
+
+class TablesWithoutProgram extends TableState {
+  revision = 1
+  protected readonly execute = refuse
+  protected readonly answer = refuse
+
+  protected stop(): void {
+    // No work is ever in progress.
+  }
+}
 
 export interface RestoredSnapshot {
   /** The last record that it contains. */
@@ -110,5 +125,7 @@ export async function restoreState(
 /** @param snapshot - Its first piece. */
 export function machineKindOf(snapshot: Uint8Array): MachineKind {
   if (isMemorySnapshot(snapshot)) return 'memory'
-  return isApplicationStream(snapshot) ? 'tables' : 'key-value'
+  const { isApplication, isDefinedMachine } = ownerOfStream(snapshot)
+  if (isDefinedMachine === true) return 'defined'
+  return isApplication === true ? 'tables' : 'key-value'
 }

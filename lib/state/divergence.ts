@@ -15,6 +15,7 @@ import { assert } from '../base/assert.ts'
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../base/bytes.ts'
 import { encodeProposal, recordHeaderBytes, recordKind } from '../protocol/record.ts'
 import type { Index, MemberKey } from '../raft/types.ts'
+import type { StateMachine } from './state-machine.ts'
 
 export interface HashRecord {
   /** The running hashes restart after this record, since a node does not know its own. */
@@ -101,7 +102,10 @@ export function compareHashes({ comparedIndex, voters, votes }: HashRecord): Sta
 }
 
 /**
- * The likely cause of a difference that faulty hardware does not explain, because it recurs or affects several nodes.
+ * Adds the likely cause to the text about a difference that recurs or affects several nodes, which faulty hardware does
+ * not explain. If only the leader runs the rules, they cannot be that cause.
  */
-export const likelyCause =
-  'the likely cause is a rule that was changed without a check of the machine version, or one that is not deterministic'
+export function withLikelyCause(text: string, machine: Pick<StateMachine, 'createExecutor'>): string {
+  if (machine.createExecutor !== undefined) return text
+  return `${text}: the likely cause is a rule that was changed without a check of the machine version, or one that is not deterministic`
+}

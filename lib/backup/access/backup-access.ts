@@ -10,7 +10,7 @@ import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { AccessReading } from '../../node/backup/backup-view.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
-import { type Claimant, secretRefusal } from '../lease/claim-refusal.ts'
+import { type Claimant, machineRefusal, secretRefusal } from '../lease/claim-refusal.ts'
 import { refusalOfLocation } from '../lease/directory-marks.ts'
 import { findGenerationOf, readBackupHead, readLineageEnd, unlessCorrupt } from '../objects/lineage.ts'
 import { probeName } from '../objects/object-names.ts'
@@ -126,10 +126,13 @@ export class BackupAccess {
     const end = await readLineageEnd(store)
     const owner = end.at(-1)
     // A corrupt head is no fault of this node's access, and the leader will overwrite it.
-    const head = owner && (await unlessCorrupt(readBackupHead(store, owner)))
+    const head = (owner && (await unlessCorrupt(readBackupHead(store, owner)))) ?? null
     const runtime = this.#parts.runtime()
     if (runtime === null) {
-      const problem = owner === undefined ? null : secretRefusal(store.url, owner, head ?? null, options)
+      const problem =
+        owner === undefined
+          ? null
+          : (machineRefusal(store.url, owner, head, options) ?? secretRefusal(store.url, owner, head, options))
       if (problem !== null) return { kind: 'misplaced', problem }
     } else if ((await findGenerationOf(store, end, runtime.metadataStore.metadata.clusterId!)) === null) {
       const problem = await refusalOfLocation(store, runtime, owner, options)

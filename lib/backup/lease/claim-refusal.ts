@@ -1,10 +1,12 @@
 // Decides whether a cluster may ever take a continuous backup over, whether or not its owner still runs.
+
+import { type MachineMark, machineMismatch } from '../../base/machine-mark.ts'
 import { kvVersionMax } from '../../protocol/kv/commands.ts'
 import { type BackupHead, type Generation, neededVersion } from '../objects/lineage.ts'
 import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 
 /** The options of a node that wants to take a backup over. */
-export interface Claimant extends PeerSecrets {
+export interface Claimant extends PeerSecrets, MachineMark {
   /** The highest version of an application's own state machine. Absent for the key-value store. */
   readonly machineVersionMax?: number
   /** The id of an owner whose backup the node may take over without its peer secret. */
@@ -18,12 +20,24 @@ export function claimRefusal(
   head: BackupHead | null,
   claimant: Claimant
 ): string | null {
-  const refusal = secretRefusal(url, owner, head, claimant)
+  const refusal = machineRefusal(url, owner, head, claimant) ?? secretRefusal(url, owner, head, claimant)
   if (refusal !== null) return refusal
   const [needed, supported] = [neededVersion(owner, head), claimant.machineVersionMax ?? kvVersionMax]
   if (needed <= supported) return null
   const advice = 'deploy the newer code again, or restore a moment before it was deployed'
   return `${url} needs machine version ${needed}, but this node supports only up to ${supported}: ${advice}`
+}
+
+/** Returns why the backup is of no use to the node's kind of machine; null if it is, or if nothing shows its kind. */
+export function machineRefusal(
+  url: string,
+  owner: Generation,
+  head: BackupHead | null,
+  claimant: Claimant
+): string | null {
+  const found = owner.record === 'missing' ? head : owner
+  const mismatch = found && machineMismatch(url, found, 'this node', claimant)
+  return mismatch && `${mismatch}: choose another location`
 }
 
 /**

@@ -10,6 +10,8 @@
 //
 // Without step 4 the claim is void, and nobody writes into that generation. A later attempt claims the one after it,
 // and begins with everything that the owner has uploaded by then.
+
+import { type MachineMark, markOf } from '../../base/machine-mark.ts'
 import { revisionOffset } from '../../offline/adopt-state.ts'
 import {
   type BackupHead,
@@ -23,7 +25,7 @@ import { highestRevision, planTakeover } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import type { OwnerWatch } from './owner-watch.ts'
 
-export interface Takeover {
+export interface Takeover extends MachineMark {
   readonly store: ObjectStore
   /** The watch by which the caller has found that the owner has stopped. */
   readonly watch: OwnerWatch
@@ -62,7 +64,7 @@ export async function takeBackup(takeover: Takeover): Promise<Generation | null>
   const secrets = fingerprintsOf(takeover.secrets, cluster)
   const machineVersion = parent === null ? undefined : watch.neededVersion
   const record = { cluster, parent, revision, time, founders, isEphemeral: true, isEnd, machineVersion } as const
-  const claimed = await claimGeneration(store, (owner?.number ?? 0) + 1, record, secrets)
+  const claimed = await claimGeneration(store, (owner?.number ?? 0) + 1, { ...record, ...markOf(takeover) }, secrets)
   // If `time` differs, the record comes from an earlier attempt of this node, and may name outdated data.
   if (claimed.cluster !== cluster || claimed.time !== time) return null
   if (!(await isSilent()) || !(await confirm(claimed))) return null

@@ -10,6 +10,7 @@
 //
 // The "first layout" is the way in which an earlier release named its objects (`object-names.ts`). It has no heads.
 import { StrettoError } from '../../base/errors.ts'
+import { type MachineMark, markOf } from '../../base/machine-mark.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import type { Index, NodeId } from '../../raft/types.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
@@ -37,7 +38,7 @@ export interface Branch {
   readonly index: Index
 }
 
-export interface GenerationRecord {
+export interface GenerationRecord extends MachineMark {
   readonly cluster: string
   /** Null if the generation began empty, or with data that this backup does not have. */
   readonly parent: Branch | null
@@ -81,7 +82,7 @@ export interface Restorable extends ObjectPosition {
   readonly stateIndex: Index
 }
 
-export interface BackupHead {
+export interface BackupHead extends MachineMark {
   /** A number that differs in each write, so that the head of an idle cluster changes too. */
   readonly nonce: number
   /** The last voter has uploaded all writes and stopped, so another cluster may take over without waiting. */
@@ -108,7 +109,8 @@ export interface RestoreMark {
   readonly isComplete: boolean
 }
 
-const format = 2
+/** Both have the same fields. */
+const format = { usual: 2, definedMachine: 3 } as const
 
 /** Reads all generations. A corrupt record is treated as a missing one, so that the others can still be read. */
 export async function readLineage(store: ObjectStore): Promise<Lineage> {
@@ -277,7 +279,7 @@ export async function readGeneration(store: ObjectStore, number: number): Promis
   const terms = { cluster: record.cluster, parent, revision, time, ...(founders !== undefined && { founders }) }
   const flags = { ...(isEphemeral === true && { isEphemeral }), ...(isEnd === true && { isEnd }) }
   const version = machineVersion !== undefined && { machineVersion }
-  return { number, ...terms, ...flags, ...version, record: 'complete', hasFirstLayout: false }
+  return { number, ...terms, ...flags, ...version, ...markOf(record), record: 'complete', hasFirstLayout: false }
 }
 
 /**
@@ -304,7 +306,10 @@ export async function claimGeneration(
   secrets?: BackupHead['secrets']
 ): Promise<Generation> {
   const name = headName({ cluster: record.cluster, number })
-  const head = encode({ nonce: 0, isClosed: false, revision: record.revision, promised: 0, restorable: null, secrets })
+  const head = encode(
+    { nonce: 0, isClosed: false, revision: record.revision, promised: 0, restorable: null, secrets },
+    record
+  )
   // The second write tests the service: one that ignores the condition would let two clusters own a generation.
   if ((await store.create(name, head)) && (await store.create(name, head))) {
     await store.remove(name)
@@ -314,7 +319,7 @@ export async function claimGeneration(
   const { cluster, parent, revision, time, founders, isEphemeral, isEnd, machineVersion } = record
   await store.create(
     ownerName(number),
-    encode({ cluster, parent, revision, time, founders, isEphemeral, isEnd, machineVersion })
+    encode({ cluster, parent, revision, time, founders, isEphemeral, isEnd, machineVersion }, record)
   )
   const stored = await readGeneration(store, number)
   if (stored === null) throw new Error(`${ownerName(number)} in ${store.url} was written, but cannot be read`)
@@ -336,12 +341,12 @@ export async function readBackupHead(store: ObjectStore, generation: GenerationI
  */
 export async function writeBackupHead(
   store: ObjectStore,
-  generation: GenerationId,
+  generation: GenerationId & MachineMark,
   head: BackupHead,
   isOnce = false
 ): Promise<void> {
-  await store.put(headName(generation), encode(head), isOnce)
-  if (head.isClosed) await store.put(lastHeadName(generation), encode(head))
+  await store.put(headName(generation), encode(head, generation), isOnce)
+  if (head.isClosed) await store.put(lastHeadName(generation), encode(head, generation))
 }
 
 /** The machine version that a release needs to apply the generation; 0 if its owner has named none. */
@@ -383,8 +388,9 @@ export function corruptObjectError({ url }: ObjectStore, name: string): StrettoE
 
 type Fields = Readonly<Record<string, unknown>>
 
-function encode(content: GenerationRecord | BackupHead | RestoreMark): Uint8Array {
-  return Buffer.from(JSON.stringify({ format, ...content }))
+function encode(content: GenerationRecord | BackupHead | RestoreMark, mark: MachineMark = {}): Uint8Array {
+  const number = mark.isDefinedMachine === true ? format.definedMachine : format.usual
+  return Buffer.from(JSON.stringify({ format: number, ...content }))
 }
 
 function decode<T>(
@@ -394,10 +400,12 @@ function decode<T>(
   isValid: (fields: Fields) => fields is Fields & T
 ): T {
   const fields = fieldsOf(bytes)
-  if (isCount(fields['format']) && fields['format'] > format)
+  if (isCount(fields['format']) && fields['format'] > format.definedMachine)
     throw new UsageError(`the backup in ${store.url} was written by a newer version of stretto: use that version`)
-  if (fields['format'] !== format || !isValid(fields)) throw corruptObjectError(store, name)
-  return fields
+  const isDefinedMachine = fields['format'] === format.definedMachine
+  if ((!isDefinedMachine && fields['format'] !== format.usual) || !isValid(fields))
+    throw corruptObjectError(store, name)
+  return isDefinedMachine ? { ...fields, isDefinedMachine } : fields
 }
 
 function fieldsOf(bytes: Uint8Array): Fields {

@@ -10,6 +10,7 @@ import { AssertionError } from '../../base/assert.ts'
 import { isDiskFull } from '../../base/disk-full.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { markOf } from '../../base/machine-mark.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText, UsageError, usageError } from '../../base/usage-error.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
@@ -158,7 +159,7 @@ export class ColdStart {
     // If the restorer is this node, it was interrupted before it had stored the cluster id, and must restore again.
     if (restorer !== null && restorer !== options.id) {
       warn(`${restorer} has restored the backup, and this node receives the data from the leader`)
-      return emptyMember(disk, level, cluster)
+      return emptyMember(disk, level, { ...cluster, ...markOf(options) })
     }
     const tail = await withRestoreMarks(choice, { cluster: cluster.clusterId, node: options.id }, reached =>
       retried(parts, async () => {
@@ -244,7 +245,8 @@ async function claimAlone(
     if (lineage.some(each => each.cluster !== cluster)) throw await foreignBackupError(store, lineage, lineage.at(-1)!)
   }
   const founders = Buffer.from(writeMembership(membership)).toString('base64')
-  const generation = await takeBackup({ store, watch, secrets: options, cluster, founders, time: wallTime() })
+  const record = { cluster, founders, time: wallTime(), ...markOf(options) }
+  const generation = await takeBackup({ store, watch, secrets: options, ...record })
   if (generation !== null) return generation
   warn(`another cluster has claimed ${store.url} first, so this node looks for that cluster`)
   throw new BackupTakenError()
@@ -258,6 +260,7 @@ async function findOwnGeneration(
 ): Promise<Generation> {
   const { store, options, wallTime } = parts
   const secrets = fingerprintsOf(options, cluster)
+  const mark = markOf(options)
   for (;;) {
     const lineage = await readLineage(store)
     const own = lineage.find(generation => generation.cluster === cluster)
@@ -265,7 +268,7 @@ async function findOwnGeneration(
     if (own !== undefined) return own
     const owner = lineage.at(-1)
     if (owner === undefined) {
-      await claimGeneration(store, 1, { cluster, parent: null, revision: 0, time: wallTime() }, secrets)
+      await claimGeneration(store, 1, { cluster, parent: null, revision: 0, time: wallTime(), ...mark }, secrets)
       continue
     }
     if (!options.restoreFromBackup) throw await foreignBackupError(store, lineage, owner)
@@ -281,7 +284,7 @@ async function findOwnGeneration(
     if (!(await watch.isUnchanged(owner))) continue
     const founders = Buffer.from(writeMembership(membership)).toString('base64')
     const record = { cluster, parent, revision, time: wallTime(), founders, machineVersion: watch.neededVersion }
-    await claimGeneration(store, owner.number + 1, record, secrets)
+    await claimGeneration(store, owner.number + 1, { ...record, ...mark }, secrets)
   }
 }
 

@@ -9,6 +9,7 @@
 // Before a member ends, it uploads all records that it has applied. The survivor that closes the backup also uploads
 // the rest of its log, because the lost leader may have acknowledged those records.
 import type { Env } from '../../base/env.ts'
+import { type MachineMark, markOf } from '../../base/machine-mark.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { writeMembership } from '../../protocol/membership.ts'
@@ -28,7 +29,7 @@ interface SurvivalWatchParts {
   readonly env: Env
   readonly store: ObjectStore
   readonly pace: BackupPace
-  readonly options: PeerSecrets
+  readonly options: PeerSecrets & MachineMark
   readonly uploader: Pick<BackupUploader, 'tenure' | 'save' | 'saveRest'>
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
@@ -109,6 +110,7 @@ export class SurvivalWatch {
       store,
       watch,
       secrets: options,
+      ...markOf(options),
       cluster,
       founders,
       isEnd: true,

@@ -4,6 +4,7 @@
 import type { BackupVacancy } from '../../backup/lease/backup-vacancy.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { markOf } from '../../base/machine-mark.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { MachineClient } from '../../client/machine-client.ts'
@@ -91,7 +92,7 @@ export class SearchTasks {
     if (this.#bootstrap !== null) return this.#bootstrap.follow(plan)
     const { incarnation, boot } = entry
     const identity = { env, id, incarnation, boot, machine: [1, 1], secret: peerSecret ?? noSecret, oldSecret } as const
-    const traits = standing.staysLearner ? ({ staysLearner: true } as const) : {}
+    const traits = { ...markOf(options), ...(standing.staysLearner && ({ staysLearner: true } as const)) }
     this.#bootstrap = new Bootstrap(
       {
         ...identity,

@@ -1,15 +1,17 @@
 // A node as a client of other nodes: it asks which cluster they belong to, and proves its identity in its requests.
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { type MachineMark, machineMismatch, markOf } from '../../base/machine-mark.ts'
 import type { MachineClient } from '../../client/machine-client.ts'
 import type { ClientNet } from '../../network/net.ts'
 import type { ServerOptions } from '../../options/options.ts'
-import type { JoinResult, ProvenNode } from '../../protocol/admin.ts'
+import { type JoinResult, type ProvenNode, unknownRequestText } from '../../protocol/admin.ts'
 import { proveJoin, requestOfNode } from './join-proof.ts'
 import { NodeClient, type NodeTokens } from './node-client.ts'
 
 export type ClusterAccessOptions = Pick<ServerOptions, 'id' | 'advertise' | 'peerSecret' | 'oldPeerSecret' | 'tls'> &
-  NodeTokens
+  NodeTokens &
+  MachineMark
 
 interface JoiningNode {
   readonly incarnation: string
@@ -64,13 +66,18 @@ export class ClusterAccess {
   /** Asks to join through a connected client. A node that is a member already uses this to report a new address. */
   async join(client: MachineClient, node: JoiningNode, signal: AbortSignal): Promise<JoinResult> {
     const { id, advertise: address } = this.#options
-    const request = { id, address, ...node }
+    const request = { id, address, ...node, ...markOf(this.#options) }
     const proof = proveJoin(this.#secret, client.clusterId!, client.clusterTime, request)
     try {
       return await client.cluster.join({ ...request, proof }, { timeout: nodeRequestTimeoutMs, signal })
     } catch (error) {
-      if (error instanceof StrettoError && error.code === 'CONDITION_FAILED') this.#usesOldSecret = !this.#usesOldSecret
-      throw error
+      if (!(error instanceof StrettoError)) throw error
+      if (error.code === 'CONDITION_FAILED') this.#usesOldSecret = !this.#usesOldSecret
+      // A leader that does not know the request runs a release without defined machines.
+      const mismatch = error.message.includes(unknownRequestText)
+        ? machineMismatch('the cluster', {}, id, request)
+        : null
+      throw mismatch === null ? error : new StrettoError('BAD_REQUEST', mismatch)
     }
   }
 

@@ -12,7 +12,7 @@ import { StrettoError } from '../../base/errors.ts'
 import type { Transport } from '../../network/transport.ts'
 import { isVoter, votersOf } from '../../raft/membership.ts'
 import { type Index, type MemberKey, type NodeId, nodeIdOf, type Term } from '../../raft/types.ts'
-import { hashRecord, likelyCause, readHashRecord, type StateHashComparison } from '../../state/divergence.ts'
+import { hashRecord, readHashRecord, type StateHashComparison, withLikelyCause } from '../../state/divergence.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { NodeLimits } from '../limits.ts'
 import type { NodeContext } from '../node-run.ts'
@@ -82,7 +82,8 @@ export class StateHashExchange {
 
   /** The rules of the key-value store are not the operator's. */
   get #cause(): string {
-    return this.#parts.machine.inner.owner === 'application' ? `: ${likelyCause}` : ''
+    const { inner } = this.#parts.machine
+    return inner.owner === 'application' ? withLikelyCause('', inner) : ''
   }
 
   /** Called after each apply, before its answers. True if the state of this node must not be used any more. */

@@ -44,7 +44,9 @@ export class StateSources {
     const { raft, log, machine } = parts
     // The log of a founder begins with the members.
     const hasJoined = log.base.index === 0 && raft.membershipAt(0).members.length === 0
-    this.#awaitsFirstState = hasJoined && machine.applied.index === 0 && joinsBySnapshot(machine.inner)
+    // A log of outcomes gives the same state with any rules.
+    const isReplayUnsafe = joinsBySnapshot(machine.inner) && machine.inner.createExecutor === undefined
+    this.#awaitsFirstState = hasJoined && machine.applied.index === 0 && isReplayUnsafe
     let number = parts.stateNumber
     const newStateNumber = (): number => ++number
     const { createSnapshotTarget, hasSpaceFor = () => true, warn, run } = parts

@@ -3,6 +3,7 @@
 import { toHex } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { markOf } from '../../base/machine-mark.ts'
 import { optionError } from '../../base/option-text.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
@@ -61,7 +62,7 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
   let state = null as OpenedState | null
   try {
     const leaseMs = options.leaseReads === true ? leaseMsDefault : 0
-    const identity = { id: options.id, incarnation: drawIncarnation(env), leaseMs }
+    const identity = { id: options.id, incarnation: drawIncarnation(env), leaseMs, ...markOf(options) }
     const metadataStore = await toPromise<MetadataStore>(done =>
       openMetadata(dataDirectory.metadataSlots(), env, identity, done)
     )

@@ -49,7 +49,7 @@ export interface AuditSource {
 /** Refusals in one second; administrative acts are always logged. */
 const refusalsPerSecondMax = 20
 /** Requests about members that change nothing, or that nodes send on their own. */
-const silentRequests: ReadonlySet<unknown> = new Set(['members', 'plan', 'join', 'move', 'secret'])
+const silentRequests: ReadonlySet<unknown> = new Set(['members', 'plan', 'join', 'join-defined', 'move', 'secret'])
 
 /** The audit log of a node. */
 export class Audit {

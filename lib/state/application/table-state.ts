@@ -1,11 +1,12 @@
 // What all machines with an application's rows share: the state in sorted tables, its flushes, snapshots and repair.
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import type { MachineMark } from '../../base/machine-mark.ts'
 import type { LogId } from '../../raft/types.ts'
 import type { FileActivity } from '../../storage/file-activity.ts'
 import { RowBatch } from '../../storage/lsm/batch.ts'
 import { DurableState, openedAt } from '../../storage/rows/durable-state.ts'
-import { allRows, entryKey } from '../../storage/rows/row-format.ts'
+import { allRows, entryKey, type StateOwner } from '../../storage/rows/row-format.ts'
 import { checkTwice, type RowStore } from '../../storage/rows/row-store.ts'
 import type { SnapshotSink, SnapshotSource } from '../../storage/snapshot.ts'
 import type { CommandBatch, Outcomes, Source, StateMachine } from '../state-machine.ts'
@@ -26,9 +27,11 @@ export abstract class TableState implements StateMachine {
   readonly #store: RowStore
   readonly #env: Env
   readonly #state: DurableState
+  readonly #stateOwner: StateOwner
   #isOpen = false
 
-  constructor(store: RowStore, env: Env, memtableBytesMax: number) {
+  constructor(store: RowStore, env: Env, memtableBytesMax: number, mark: MachineMark = {}) {
+    this.#stateOwner = { isApplication: true, ...mark }
     this.table = new MachineTable(store)
     this.#store = store
     this.#env = env
@@ -79,7 +82,7 @@ export abstract class TableState implements StateMachine {
   }
 
   open(done: Parameters<StateMachine['open']>[0]): void {
-    this.#state.open(true, (error, header) => {
+    this.#state.open(this.#stateOwner, (error, header) => {
       this.#isOpen = error === null
       if (header !== null) this.revision = header.revision
       done(error, openedAt(header))
@@ -106,7 +109,7 @@ export abstract class TableState implements StateMachine {
   flush(upTo: LogId, sidecar: Uint8Array, done: Done): void {
     const batch = new RowBatch()
     const rows = addRows(this.table.freeze(), batch)
-    const header = { revision: this.revision, compacted: 0, applied: upTo, sidecar, isApplication: true }
+    const header = { revision: this.revision, compacted: 0, applied: upTo, sidecar, ...this.#stateOwner }
     this.#state.flush({ batch, rows, header }, error => {
       if (error === null) this.table.flushed()
       else this.stop()

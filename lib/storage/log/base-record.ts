@@ -1,7 +1,7 @@
 // The base record of a log: where it begins, the state directory that contains all earlier records, and the cluster id.
 //
 //    0  u32  CRC-32 of bytes 4 to the end
-//    4  u16  format, 1 or 2     (every later format keeps CRC and format at these offsets)
+//    4  u16  format, 1 to 3     (every later format keeps CRC and format at these offsets)
 //    6  u64  index
 //   14  u32  term
 //   18  u32  chain value at the index
@@ -10,8 +10,9 @@
 //   30  16 B cluster id
 //   46       membership at the index
 //
-// Both formats are the same but for their number. 2 says that the state is in tables, which programs that know only
-// format 1 cannot read: they refuse the log.
+// All formats are the same but for their number. 2 says that the state is in tables, which programs that know only
+// format 1 cannot read: they refuse the log. 3 says that the log is that of a defined machine, which `recover` must
+// know even if the metadata and the state are lost.
 
 import {
   concatBytes,
@@ -25,11 +26,12 @@ import {
   writeU64
 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
+import type { MachineMark } from '../../base/machine-mark.ts'
 import { readMembership, writeMembership } from '../../protocol/membership.ts'
 import type { LogStart, Membership } from '../../raft/types.ts'
 import { OpenError } from './errors.ts'
 
-const formatMax = 2
+export const definedMachineFormat = 3
 const at = {
   crc: 0,
   format: 4,
@@ -47,6 +49,11 @@ export interface BaseRecord {
   /** 32 hexadecimal digits. */
   readonly clusterId: string
   readonly format: number
+}
+
+/** Returns the format for the log of this machine. `usual` is the one that any other machine would need. */
+export function baseFormatOf({ isDefinedMachine }: MachineMark, usual: number): number {
+  return isDefinedMachine === true ? definedMachineFormat : usual
 }
 
 export function writeBase({ base, clusterId, format }: BaseRecord): Uint8Array {
@@ -69,7 +76,7 @@ export function readBase(bytes: Uint8Array): BaseRecord | OpenError {
     return new OpenError('corrupt', 'the base record of the log is corrupt')
   }
   const format = readU16(bytes, at.format)
-  if (format > formatMax) {
+  if (format > definedMachineFormat) {
     return new OpenError('newer-format', 'the log was written by a newer version of stretto')
   }
   const membership = membershipIn(bytes.subarray(at.membership))

@@ -2,7 +2,7 @@
 import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done } from '../../base/env.ts'
 import type { LogStart, Membership } from '../../raft/types.ts'
-import { readBase, stateDirectoryName, writeBase } from './base-record.ts'
+import { baseFormatOf, readBase, stateDirectoryName, writeBase } from './base-record.ts'
 import { baseKey, blockBound, blocksEnd } from './block-index.ts'
 import type { Directory } from './directory.ts'
 import { OpenError, toOpenError } from './errors.ts'
@@ -50,7 +50,11 @@ export function createLog(parts: CreateLogParts, cluster: BootstrapResult, done:
       if (error) return end(error)
       refuseUsed(level, error => {
         if (error) return end(error)
-        const value = writeBase({ base, clusterId: cluster.clusterId, format: 1 })
+        const value = writeBase({
+          base,
+          clusterId: cluster.clusterId,
+          format: baseFormatOf(parts.metadata.metadata, 1)
+        })
         toCallback(level.batch([{ type: 'put', key: baseKey(), value }], synced), end)
       })
     })

@@ -18,7 +18,7 @@ import type { Persist } from '../../raft/interface.ts'
 import { type Block, type ChainedLogId, endOfBlock, type Index, type LogStart } from '../../raft/types.ts'
 import { LevelDatabase } from '../leveldb/level-database.ts'
 import { purgeBlocks } from '../leveldb/purge-blocks.ts'
-import { writeBase } from './base-record.ts'
+import { baseFormatOf, writeBase } from './base-record.ts'
 import { BatchWriter } from './batch-writer.ts'
 import { baseKey, blockBound, blockKey, type LogBlockIndex, summaryKey } from './block-index.ts'
 import { BlockSweeper } from './block-sweeper.ts'
@@ -252,7 +252,7 @@ export class LevelLog implements Log {
     const lacking = first === -1 ? [] : blocks.slice(first)
     if (lacking.length > 0) cut = this.#truncate(lacking[0]!.first - 1, operations) ?? cut
     // A log that starts at index 0 can rebuild the state in any format.
-    const format = base.index === 0 ? 1 : (this.#parts.stateFormat?.() ?? 1)
+    const format = baseFormatOf(this.#metadata.metadata, base.index === 0 ? 1 : (this.#parts.stateFormat?.() ?? 1))
     operations.push({ type: 'put', key: baseKey(), value: writeBase({ base, clusterId: this.#clusterId, format }) })
     this.#base = base
     this.#blockIndex.dropThrough({ index: base.index, term: base.term, chain: base.chain })

@@ -7,11 +7,19 @@ import { assert } from '../../base/assert.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { inTurns } from '../../base/in-turns.ts'
+import { machineMismatch } from '../../base/machine-mark.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import { type FileActivity } from '../file-activity.ts'
 import type { RowBatch } from '../lsm/batch.ts'
 import type { SnapshotSink, SnapshotSource } from '../snapshot.ts'
-import { entryBounds, readStateHeader, type StateHeader, stateHeaderKey, writeStateHeader } from './row-format.ts'
+import {
+  entryBounds,
+  readStateHeader,
+  type StateHeader,
+  type StateOwner,
+  stateHeaderKey,
+  writeStateHeader
+} from './row-format.ts'
 import type { RowStore } from './row-store.ts'
 import { RowSnapshotSink } from './snapshot-sink.ts'
 import { takeSnapshot } from './snapshot-source.ts'
@@ -73,15 +81,15 @@ export class DurableState {
 
   /**
    * Returns the header, null if the state is empty. CORRUPT if it is corrupt or incomplete, BAD_REQUEST if a newer
-   * release or a machine of the other kind has written it.
+   * release or a machine of another kind has written it.
    */
-  open(isApplication: boolean, done: Done<StateHeader | null>): void {
+  open(own: StateOwner, done: Done<StateHeader | null>): void {
     const { store } = this.#parts
     store.open(error => {
       if (error !== null) return done(error, null)
       let header: StateHeader | null
       try {
-        header = headerOf(store, isApplication)
+        header = headerOf(store, own)
       } catch (error) {
         return done(asStrettoError(error), null)
       }
@@ -197,14 +205,16 @@ export function openedAt(header: StateHeader | null): {
   return { durable: header?.applied ?? logOrigin, sidecar: header?.sidecar ?? null }
 }
 
-function headerOf(store: RowStore, isApplication: boolean): StateHeader | null {
+function headerOf(store: RowStore, own: StateOwner): StateHeader | null {
   const row = store.get(stateHeaderKey)
   if (row === undefined) {
     if (store.isEmpty) return null
     throw new StrettoError('CORRUPT', 'the state is incomplete: a snapshot was not restored to its end')
   }
   const header = readStateHeader(row)
-  if ((header.isApplication === true) === isApplication) return header
-  const owner = isApplication ? 'the key-value store' : "an application's own machine"
+  const mismatch = machineMismatch('the state', header, 'this node', own)
+  if (mismatch !== null) throw new StrettoError('BAD_REQUEST', mismatch)
+  if (header.isApplication === own.isApplication) return header
+  const owner = own.isApplication === true ? 'the key-value store' : "an application's own machine"
   throw new StrettoError('BAD_REQUEST', `the state belongs to ${owner}, not to this machine`)
 }

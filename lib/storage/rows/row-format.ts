@@ -58,6 +58,7 @@
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
+import type { MachineMark } from '../../base/machine-mark.ts'
 import { keyText } from '../../protocol/kv/key-text.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
 import type { Index, LogId, Term } from '../../raft/types.ts'
@@ -65,7 +66,9 @@ import { hasCrcWithoutKey } from '../lsm/row.ts'
 
 const stateFormat = 1
 /** The format of a state that an application's own machine has written. */
-export const applicationFormat = 2
+const applicationFormat = 2
+/** The state of a defined machine has the same layout. */
+const definedMachineFormat = 3
 
 export const rowKind = {
   header: 0,
@@ -93,21 +96,35 @@ export const fieldsPerVersion = 6
 
 export type RowPair = readonly [key: Uint8Array, value: Uint8Array]
 
-export interface StateHeader {
+/** Which kind of machine has written a state. */
+export interface StateOwner extends MachineMark {
+  /** Written by an application's own machine, not by the key-value store; absent: false. */
+  readonly isApplication?: boolean
+}
+
+export function ownerOfFormat(format: number): StateOwner {
+  if (format === definedMachineFormat) return { isApplication: true, isDefinedMachine: true }
+  return format === applicationFormat ? { isApplication: true } : {}
+}
+
+function formatOfOwner({ isApplication, isDefinedMachine }: StateOwner): number {
+  if (isDefinedMachine === true) return definedMachineFormat
+  return isApplication === true ? applicationFormat : stateFormat
+}
+
+export interface StateHeader extends StateOwner {
   readonly revision: number
   /** Reads below this revision are refused; 0 before the first compaction. */
   readonly compacted: number
   readonly applied: LogId
   readonly sidecar: Uint8Array
-  /** Written by an application's own machine, not by the key-value store; absent: false. */
-  readonly isApplication?: boolean
 }
 
 export const stateHeaderKey: Buffer = newRowKey(rowKind.header, 0)
 
 export function writeStateHeader(header: StateHeader): Uint8Array {
   const row = Buffer.allocUnsafe(headerAt.sidecar + header.sidecar.length + crcBytes)
-  writeU16(row, headerAt.format, header.isApplication === true ? applicationFormat : stateFormat)
+  writeU16(row, headerAt.format, formatOfOwner(header))
   writeU64(row, headerAt.revision, header.revision)
   writeU64(row, headerAt.compacted, header.compacted)
   writeU64(row, headerAt.index, header.applied.index)
@@ -121,8 +138,8 @@ export function writeStateHeader(header: StateHeader): Uint8Array {
 export function readStateHeader(row: Uint8Array): StateHeader {
   const content = verifyRow(stateHeaderKey, row)
   const format = readU16(content, headerAt.format)
-  if (format > applicationFormat) {
-    const text = `the state is written in format ${format}, and this version reads up to ${applicationFormat}: use a newer version`
+  if (format > definedMachineFormat) {
+    const text = `the state is written in format ${format}, and this version reads up to ${definedMachineFormat}: use a newer version`
     throw new StrettoError('BAD_REQUEST', text)
   }
   if (format === 0 || content.length < headerAt.sidecar) throw corruptRow(stateHeaderKey)
@@ -132,7 +149,7 @@ export function readStateHeader(row: Uint8Array): StateHeader {
     compacted: readU64(content, headerAt.compacted),
     applied: { index: readU64(content, headerAt.index), term: readU32(content, headerAt.term) },
     sidecar: new Uint8Array(content.subarray(headerAt.sidecar)),
-    ...(format === applicationFormat && { isApplication: true })
+    ...ownerOfFormat(format)
   }
 }
 

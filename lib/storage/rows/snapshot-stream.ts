@@ -15,7 +15,7 @@ import { readU16, readU32, readU64, writeU32, writeU64 } from '../../base/bytes.
 import { crc32 } from '../../base/checksum/crc32.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { rowHeaderBytes, writeRow } from '../lsm/row.ts'
-import { applicationFormat, isRowKey, type RowPair, stateHeaderKey, verifyRow } from './row-format.ts'
+import { isRowKey, ownerOfFormat, type RowPair, type StateOwner, stateHeaderKey, verifyRow } from './row-format.ts'
 
 const streamFormat = 1
 const keyValueKind = 1
@@ -32,13 +32,10 @@ export function streamRow(key: Uint8Array, value: Uint8Array): Uint8Array {
   return bytes
 }
 
-/**
- * Whether the stream, which begins with these bytes, has the tables of an application: the format of
- * its header row says so.
- */
-export function isApplicationStream(begin: Uint8Array): boolean {
+/** Whose tables are in the stream that begins with these bytes. The format of its header row says so. */
+export function ownerOfStream(begin: Uint8Array): StateOwner {
   const at = streamHeader.length + rowHeaderBytes + stateHeaderKey.length
-  return begin.length >= at + 2 && readU16(begin, at) === applicationFormat
+  return begin.length >= at + 2 ? ownerOfFormat(readU16(begin, at)) : {}
 }
 
 /** `crc` covers everything before the end. */
@@ -130,7 +127,7 @@ export class StreamReader {
     const value = bytes.subarray(at + rowHeaderBytes + keyLength, at + length)
     this.#checkKey(key)
     verifyRow(key, value, this.#isApplication)
-    if (this.#rowCount === 0) this.#isApplication = readU16(value, 0) === applicationFormat
+    if (this.#rowCount === 0) this.#isApplication = ownerOfFormat(readU16(value, 0)).isApplication === true
     this.#rowCount++
     return [key, value]
   }

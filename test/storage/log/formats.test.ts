@@ -64,7 +64,7 @@ t.test('the base record', async t => {
     if (!(readBase(hurt) instanceof OpenError)) t.fail(`bit ${bit} is not seen`)
   }
   const newer = bytes.slice()
-  newer[5] = 3
+  newer[5] = 4
   writeU32(newer, 0, crc32(newer.subarray(4)))
   t.match(readBase(newer), { fault: 'newer-format' })
   t.match(readBase(new Uint8Array(3)), { fault: 'corrupt' })
@@ -93,7 +93,7 @@ t.test('a block', async t => {
   t.same(readBlock(fromHex(golden('block'))!)?.chain, written.chain)
   // Who writes blocks of a later format writes a base record of one before, so this is never taken for a torn tail.
   const newer = fromHex(golden('block'))!
-  newer[5] = 2
+  newer[5] = 3
   t.equal(readBlock(newer), null)
 })
 

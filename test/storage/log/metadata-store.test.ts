@@ -108,7 +108,7 @@ t.test('a newer format and another node are refused', async t => {
   await t.rejects(open(image, { ...identity, id: 'n7' }), { fault: 'foreign-id', code: 'BAD_REQUEST' })
   const { crc32 } = await import('node:zlib')
   const newer = image.durable[1]!.slice()
-  newer[5] = 2
+  newer[5] = 3
   writeU32(newer, 0, crc32(newer.subarray(4, (newer[6]! << 8) | newer[7]!)))
   image.cached[1] = newer
   await t.rejects(open(image), { fault: 'newer-format', code: 'BAD_REQUEST', message: /newer version of stretto/ })

@@ -2,7 +2,7 @@
 // can lose recent writes without an error. A slot:
 //
 //    0  u32  CRC-32 of bytes 4 to the end
-//    4  u16  format, 1          (every later format keeps CRC, format and length at these offsets)
+//    4  u16  format, 1, or 2 for a defined machine (every later format keeps CRC, format and length at these offsets)
 //    6  u16  total length, at most 512
 //    8  u64  sequence number: the valid slot with the higher one is used
 //   16  u64  boot number
@@ -26,6 +26,7 @@ import { assert } from '../../../base/assert.ts'
 import { fromHex, readU16, readU32, readU64, toHex, writeU16, writeU32, writeU64 } from '../../../base/bytes.ts'
 import { crc32 } from '../../../base/checksum/crc32.ts'
 import type { Done } from '../../../base/env.ts'
+import type { MachineMark } from '../../../base/machine-mark.ts'
 import type { ChainedLogId, HardState, NodeId, PeerStart } from '../../../raft/types.ts'
 
 /** The metadata file: two slots, written in turn. Each fits a sector, so that a torn write corrupts only one. */
@@ -38,7 +39,7 @@ export interface MetadataSlots {
 }
 
 /** The content of the newer valid slot. */
-export interface Metadata {
+export interface Metadata extends MachineMark {
   readonly id: NodeId
   /** 16 hexadecimal digits, chosen at random when the data directory is created. */
   readonly incarnation: string
@@ -64,7 +65,7 @@ export const peerStartsMax = 14
 /** One sector, which a disk writes atomically. */
 export const slotBytesMax = 512
 
-const format = 1
+const format = { usual: 1, definedMachine: 2 } as const
 const at = {
   crc: 0,
   format: 4,
@@ -90,7 +91,9 @@ export type SlotContent = { readonly sequence: number; readonly metadata: Metada
 export function writeMetadata(slot: Uint8Array, metadata: Metadata, sequence: number): void {
   assert(slot.length === slotBytesMax, 'a slot is one sector', { slot })
   slot.fill(0)
-  writeU16(slot, at.format, format)
+  // Any machine may take over a directory that has no cluster yet.
+  const isMarked = metadata.isDefinedMachine === true && metadata.clusterId !== null
+  writeU16(slot, at.format, isMarked ? format.definedMachine : format.usual)
   writeU64(slot, at.boot, metadata.bootNumber)
   writeU32(slot, at.term, metadata.hardState.term)
   slot.set(fromHex(metadata.incarnation)!, at.incarnation)
@@ -118,7 +121,8 @@ export function readMetadata(slot: Uint8Array): SlotContent {
   const length = readU16(slot, at.length)
   if (length < at.id || length > slot.length) return null
   if (crc32(slot.subarray(at.format, length)) !== readU32(slot, at.crc)) return null
-  if (readU16(slot, at.format) !== format) return 'newer'
+  const isDefinedMachine = readU16(slot, at.format) === format.definedMachine
+  if (!isDefinedMachine && readU16(slot, at.format) !== format.usual) return 'newer'
   const id = readText(slot, at.id)
   const vote = readText(slot, at.id + 1 + id.length)
   const end = at.id + 2 + id.length + vote.length
@@ -135,7 +139,8 @@ export function readMetadata(slot: Uint8Array): SlotContent {
         index: readU64(slot, at.acknowledgedIndex),
         chain: readU32(slot, at.acknowledgedChain)
       },
-      ...readStarts(slot.subarray(end, length))
+      ...readStarts(slot.subarray(end, length)),
+      ...(isDefinedMachine && { isDefinedMachine })
     }
   }
 }

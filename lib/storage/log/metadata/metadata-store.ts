@@ -2,6 +2,7 @@
 import { assert } from '../../../base/assert.ts'
 import { type Cancel, type Done, type Env, failCallback } from '../../../base/env.ts'
 import type { StrettoError } from '../../../base/errors.ts'
+import { type MachineMark, machineMismatch, markOf } from '../../../base/machine-mark.ts'
 import {
   type ChainedLogId,
   type HardState,
@@ -44,7 +45,7 @@ interface StoredSuccession extends MemberStart {
   readonly acknowledged: ChainedLogId
 }
 
-interface StartingNode {
+interface StartingNode extends MachineMark {
   readonly id: NodeId
   /** Used only for new metadata. */
   readonly incarnation: string
@@ -78,9 +79,10 @@ interface Start {
 
 function choose(
   pair: readonly [Uint8Array | null, Uint8Array | null],
-  { id, incarnation, leaseMs = 0 }: StartingNode,
+  node: StartingNode,
   startId: number
 ): Start | OpenError {
+  const { id, incarnation, leaseMs = 0 } = node
   const first = pair[0] === null ? null : readMetadata(pair[0])
   const second = pair[1] === null ? null : readMetadata(pair[1])
   if (first === 'newer' || second === 'newer') {
@@ -105,11 +107,15 @@ function choose(
       acknowledged: { index: 0, term: 0, chain: 0 },
       startIds: [startId],
       peerStarts: [],
-      leaseMs
+      leaseMs,
+      ...markOf(node)
     }
     return { metadata, sequence: 0, slot: 0 }
   }
   const { metadata, sequence } = chosen
+  const mismatch =
+    metadata.clusterId === null ? null : machineMismatch('the data directory', metadata, 'this node', node)
+  if (mismatch !== null) return new OpenError('foreign-cluster', `${mismatch}: choose an empty data directory`)
   // A node that waits for its cluster may get another id with another address.
   if (metadata.id !== id && metadata.clusterId !== null) {
     return new OpenError('foreign-id', `the data directory belongs to node ${metadata.id}, not to ${id}`)
@@ -117,7 +123,7 @@ function choose(
   const startIds = [startId, ...metadata.startIds].slice(0, startIdsMax)
   // Never lowered: a promise of the last run may still bind this one, and the next ones if they are short.
   const bound = { leaseMs: Math.max(leaseMs, metadata.leaseMs) }
-  const started = { ...metadata, ...bound, id, bootNumber: metadata.bootNumber + 1, startIds }
+  const started = { ...metadata, ...bound, ...markOf(node), id, bootNumber: metadata.bootNumber + 1, startIds }
   return { metadata: started, sequence, slot: chosen === first ? 1 : 0 }
 }
 
