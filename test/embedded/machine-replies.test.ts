@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
-import { asStrettoError } from '../../lib/base/errors.ts'
+import { asStrettoError, StrettoError } from '../../lib/base/errors.ts'
 import type { ApplicationMachine } from '../../lib/embedded/application-machine.ts'
 import { jsonClient, jsonMachine, startNode } from '../../lib/embedded/embed.ts'
 import { machineBugWarning } from '../../lib/embedded/machine-bug-warning.ts'
@@ -125,4 +125,13 @@ t.test('after a restore, a consumer with a cursor misses no event silently', asy
     { index: 3, event: 'answer' },
     'its position now belongs to the new cluster'
   )
+})
+
+t.test('a query that fails with a code of the application is refused, and not retried', async t => {
+  const query = t.captureFn((): never => {
+    throw new StrettoError('NO_SEAT' as never, 'there is no such seat')
+  })
+  const { connect } = await start(t, { apply: () => null, query })
+  await t.rejects(connect().query('a1'), { code: 'BAD_REQUEST', message: 'there is no such seat' })
+  t.equal(query.calls.length, 1)
 })
