@@ -45,8 +45,10 @@ export interface QueryOptions extends Pick<CallOptions, 'timeout'> {
   readonly timeoutMs?: number | undefined
 }
 
-const queryOptionNames = ['consistency', 'timeout', 'timeoutMs'] as const
-const consistencies = ['linearizable', 'lease', 'stale']
+/** @internal */
+export const queryOptionNames = ['consistency', 'timeout', 'timeoutMs'] as const
+/** @internal */
+export const queryConsistencies = ['linearizable', 'lease', 'stale']
 const noNamespace = new Namespace(new Uint8Array(0), binary)
 
 /** The client behind `connectMachine` and `startNode`. */
@@ -115,7 +117,7 @@ export class MachineClient extends SessionClient {
     return this.attempt(() => {
       rejectUnknownOptions(options, queryOptionNames)
       const { consistency = 'linearizable', timeoutMs, timeout = timeoutMs } = options
-      checkChoice(consistency, 'consistency', consistencies)
+      checkChoice(consistency, 'consistency', queryConsistencies)
       const bytes = bytesOf(question, 'question')
       const read = new PendingRead('bytes', noNamespace, [bytes], [], bytes.length)
       const requirements = { consistency, minRevision: 0, maxAgeMs: 0, deadline: this.deadline({ timeout }) }

@@ -135,6 +135,8 @@ collectionTest(
       else t.equal(error, null, call)
       t.strictSame((await records.get('k'))!.value, { tags: {} })
     }
+    t.match(await warningsOf(warnings, () => records.put('k', { items: db.range() })), /`db.put` loses the items/)
+    t.match(await warningsOf(warnings, () => records.put('k', new Response('1'))), /each Response/)
     const converted = Object.assign(Promise.resolve(), { toJSON: () => 1 })
     t.equal(await warningsOf(warnings, () => records.put('k', converted)), '')
     const { id } = await queue.add(1, { keepResult: '1m' })
@@ -213,6 +215,7 @@ collectionTest(t, 'an ignored argument names its remedy, and correct calls are s
     [db, 'range', [{ prefix: '' }, { limit: 1 }], /`db.range` ignores argument 2: .*options/],
     [db, 'range', [{ prefix: '' }, 1], /argument 2/],
     [db, 'get', ['k', {}, callback], /argument 3: use its result/],
+    [db, 'put', ['k', '', Promise.resolve({ ifAbsent: true })], /`db.put` cannot use a promise as argument 3/],
     [db, 'txn', [callback], /use `db.transact`$/],
     [cmp('k'), 'exists', [false], /argument 1: remove it$/],
     [{ cmp }, 'cmp', ['a', 'b'], /argument 2/],

@@ -1,4 +1,5 @@
 // Warns of arguments that a call does not take. JavaScript drops them, and with them a condition, limit or callback.
+import { isUnawaited } from './lost-content.ts'
 import { warnOfMistake } from './warning.ts'
 
 /** The compiler keeps each number equal to the signature. `length` would not count parameters with a default. */
@@ -30,6 +31,9 @@ export function checkArgumentsOf<Calls extends object>(
       if (isIterator && given.some(isFunction))
         warnOfMistake(call, 'ignores a callback: read its result with `for await`')
       else if (given.length > count && !isCalledBack(given)) warnOfExtraArguments(call, count, given.slice(count))
+      // The options come last, and a promise would pass for an object without any.
+      else if (count > 0 && given.length === count && isUnawaited(given[count - 1]))
+        warnOfMistake(call, `cannot use a promise as argument ${count}: \`await\` it first`)
       return method.apply(this, given)
     }
   }
@@ -44,6 +48,13 @@ export function warnOfExtraArguments(call: string, count: number, extra: readonl
     ? `use ${call === 'db.txn' ? '`db.transact`' : 'its result instead of a callback'}`
     : `remove it${count === 0 ? '' : ', or merge it into the options if the call has any'}`
   warnOfMistake(call, `ignores argument ${count + at + 1}: ${remedy}`)
+}
+
+/** For a released call that cannot begin to refuse unknown options, or a callback in their place. */
+export function warnOfUnknownOptions(call: string, options: object, names: readonly string[]): void {
+  const entries = typeof options === 'object' ? Object.entries(options) : []
+  if (isFunction(options) || entries.some(([name, value]) => value !== undefined && !names.includes(name)))
+    warnOfMistake(call, `ignores a callback or an unknown option: pass only \`{ ${names.join(', ')} }\``)
 }
 
 /** In `keys.map(op.get)` or `process.on('SIGINT', db.close.bind(db))`, the program has not written the arguments. */

@@ -7,7 +7,7 @@ export const lostNumberText = 'turns NaN and Infinity into null: pass a finite n
 
 /** These classes keep their content outside of their properties. Their tags also hold in another realm. */
 const opaqueTagPattern =
-  / ((?:Weak)?(?:Map|Set)|Error|RegExp|ArrayBuffer|Blob|Headers|FormData|URLSearchParams|Generator|Iterator)]$/
+  / ((?:Weak)?(?:Map|Set)|Error|RegExp|ArrayBuffer|Blob|Response|Headers|FormData|URLSearchParams|Generator|Iterator)]$/
 
 /** Does not call `then`, which would start the query of a query builder. With `toJSON`, a value has chosen its form. */
 export function isUnawaited(value: unknown): boolean {
@@ -17,6 +17,8 @@ export function isUnawaited(value: unknown): boolean {
 /** Examines an object without `toJSON`, but not its properties. */
 export function warnOfLostContent(call: string, value: object): void {
   if (isUnawaited(value)) return warnOfMistake(call, 'loses the value of a promise in JSON: `await` it first')
+  if (Symbol.asyncIterator in value)
+    return warnOfMistake(call, 'loses the items of a range or stream in JSON: read them into an array first')
   const [, tag] = opaqueTagPattern.exec(Object.prototype.toString.call(value)) ?? []
   if (tag) warnOfMistake(call, `loses the content of each ${tag} in JSON: convert it to an array or a plain object`)
 }
