@@ -28,10 +28,11 @@ export class RunningDefinition {
 
   /** Returns the function that opens the machine in a directory, for each run of the node. */
   factory(options: Pick<ServerOptions, 'memoryBytes'>): (directory: string) => ServerMachine {
-    return tableMachineFactory(
+    const open = tableMachineFactory(
       options,
       (store, memtableBytesMax) => new DefinedMachine(this.host, store, memtableBytesMax)
     )
+    return directory => ({ ...open(directory), isDefined: true })
   }
 
   /** Returns why `next` cannot take over, as a part of an error message, or null if it has. @throws UsageError */

@@ -1,7 +1,9 @@
 // The metrics of a node with as many and as awkward label values as its members and clients can cause.
 
 import { errorCodes } from '../../../lib/base/errors.ts'
+import { realEnv } from '../../../lib/base/process/real-env.ts'
 import type { PeerState } from '../../../lib/cluster/build-status.ts'
+import { FunctionMonitor } from '../../../lib/machine/run/function-monitor.ts'
 import { Counters } from '../../../lib/node/counters.ts'
 import type { NodeStatus } from '../../../lib/node/status.ts'
 import { keyText } from '../../../lib/protocol/kv/key-text.ts'
@@ -43,6 +45,11 @@ const indexes = Array.from({ length: 256 }, (_, at) => {
   return new DeclaredIndex(at + 1, new IndexRule(definition))
 })
 
+const functions = (['command', 'query', 'timer', 'effect'] as const).flatMap(kind => {
+  const parts = { env: realEnv(), warn: () => {} }
+  return Array.from({ length: 25 }, (_, at) => new FunctionMonitor(kind, `${kind}${at}`.padEnd(64, 'x'), parts))
+})
+
 /** Returns the text of a scrape that follows a deploy, which has replaced the id of the node and all other members. */
 export async function crowdedMetrics(status: NodeStatus): Promise<string> {
   const requests = new RequestTimes()
@@ -61,6 +68,8 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
     contendedKeys: () => Array.from({ length: 10 }, (_, at) => [String(at).padEnd(128, '\xff'), 1] as const),
     quotas: () => Array.from({ length: 1_000 }, (_, at) => ({ ...usage, prefix: nameOf(at) })),
     indexes: () => indexes,
+    functions: () => functions,
+    overdueTasks: async () => functions.map(({ name }) => ({ kind: 'effect', name, overdueMs: 1 })),
     queues: async () => queues,
     usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
   })
