@@ -16,7 +16,7 @@ interface Task {
   readonly progress?: number
 }
 
-export function BackupView({ session }: ViewProps) {
+export function BackupView({ session, machineKind }: ViewProps) {
   const [task, setTask] = useState<Task | null>(null)
   const check = async (file: string, content: Blob): Promise<void> => {
     let read = 0
@@ -35,11 +35,12 @@ export function BackupView({ session }: ViewProps) {
     await check(file, content)
     saveFile(file, content)
   }
+  const contents = machineKind === 'key-value' ? 'all keys, leases, quotas, users and roles' : 'the whole state'
   const isBusy = task?.state === 'loading' || task?.state === 'checking'
   return (
     <section class="card">
       <h2>Backup</h2>
-      <p>A backup contains all keys, leases, quotas, users and roles. The cluster keeps serving meanwhile.</p>
+      <p>A backup contains {contents}. The cluster keeps serving meanwhile.</p>
       <div class="tools">
         <button type="button" disabled={isBusy} onClick={() => run(newName(), download)}>
           Download a backup

@@ -2,7 +2,6 @@
 
 import { type ComponentType, options, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { StrettoError } from '../client/browser.ts'
 import { BackupView } from './backup-view.tsx'
 import { ClusterView } from './cluster/cluster-view.tsx'
 import { CollectionsView } from './collections/collections-view.tsx'
@@ -10,21 +9,30 @@ import { visibleText } from './elements/format.ts'
 import { KeysView } from './keys/keys-view.tsx'
 import { LeasesView } from './locks/leases-view.tsx'
 import { LocksView } from './locks/locks-view.tsx'
+import { MachineView } from './machine/machine-view.tsx'
 import { QueuesView } from './queues-view.tsx'
 import { QuotasView } from './quotas-view.tsx'
 import { LoginForm } from './session/login-form.tsx'
-import { type ConsoleLogin, ConsoleSession, type ViewProps } from './session/session.ts'
+import { type ConsoleLogin, type ConsoleMachineKind, ConsoleSession, type ViewProps } from './session/session.ts'
 import { TrafficView } from './traffic/traffic-view.tsx'
 
-const views: Readonly<Record<string, { readonly title: string; readonly view: ComponentType<ViewProps> }>> = {
+interface Tab {
+  readonly title: string
+  readonly view: ComponentType<ViewProps>
+  /** Absent if the tab applies to every cluster. */
+  readonly needs?: ConsoleMachineKind
+}
+
+const views: Readonly<Record<string, Tab>> = {
   cluster: { title: 'Cluster', view: ClusterView },
   traffic: { title: 'Traffic', view: TrafficView },
-  keys: { title: 'Keys', view: KeysView },
-  collections: { title: 'Collections', view: CollectionsView },
-  leases: { title: 'Leases', view: LeasesView },
-  locks: { title: 'Locks', view: LocksView },
-  queues: { title: 'Queues', view: QueuesView },
-  quotas: { title: 'Quotas', view: QuotasView },
+  machine: { title: 'Machine', view: MachineView, needs: 'defined' },
+  keys: { title: 'Keys', view: KeysView, needs: 'key-value' },
+  collections: { title: 'Collections', view: CollectionsView, needs: 'key-value' },
+  leases: { title: 'Leases', view: LeasesView, needs: 'key-value' },
+  locks: { title: 'Locks', view: LocksView, needs: 'key-value' },
+  queues: { title: 'Queues', view: QueuesView, needs: 'key-value' },
+  quotas: { title: 'Quotas', view: QuotasView, needs: 'key-value' },
   backup: { title: 'Backup', view: BackupView }
 }
 
@@ -55,18 +63,15 @@ function Console() {
   const [session, setSession] = useState<ConsoleSession | null>(null)
   const [needsLogin, setNeedsLogin] = useState(false)
   const [fault, setFault] = useState<string | null>(null)
+  const [machineKind, setMachineKind] = useState<ConsoleMachineKind | null>(null)
   const hash = useHash()
 
   const open = async (credentials: ConsoleLogin): Promise<void> => {
     const next = new ConsoleSession(credentials)
     try {
-      // Fails without a valid login if users are enabled.
-      await next.db.get('console', { consistency: 'stale', timeout: '3s' }).catch((error: unknown) => {
-        const code = error instanceof StrettoError ? error.code : ''
-        if (code === 'UNAUTHENTICATED') throw error
-      })
-      // The members must be known before the node of this page fails, whichever view is open. The views report errors.
-      next.anyMember.status().catch(() => {})
+      await next.checkLogin()
+      // This also learns the members, which must be known before the node of this page fails, whichever view is open.
+      void next.machineKind().then(setMachineKind)
       setSession(next)
     } catch (error) {
       next.close()
@@ -78,8 +83,9 @@ function Console() {
 
   if (session === null)
     return needsLogin ? <LoginForm fault={fault} login={open} /> : <p class="quiet wait">Connecting …</p>
-  const [, name = 'cluster', path = ''] = /^#\/(\w+)\/?(.*)$/.exec(hash) ?? []
-  const { view: View } = views[name] ?? views['cluster']!
+  const [, wanted, path = ''] = /^#\/(\w+)\/?(.*)$/.exec(hash) ?? []
+  const tabs = Object.entries(views).filter(([, { needs }]) => needs === undefined || needs === machineKind)
+  const [name, { view: View }] = tabs.find(([id]) => id === wanted) ?? tabs[0]!
   return (
     <>
       <header>
@@ -87,7 +93,7 @@ function Console() {
           stretto
         </a>
         <nav>
-          {Object.entries(views).map(([id, { title }]) => (
+          {tabs.map(([id, { title }]) => (
             <a key={id} href={`#/${id}`} aria-current={id === name ? 'page' : undefined}>
               {title}
             </a>
@@ -96,7 +102,7 @@ function Console() {
         {session.user !== null && <span class="quiet user">{session.user}</span>}
       </header>
       <main>
-        <View key={name} session={session} path={path} />
+        <View key={name} session={session} path={path} machineKind={machineKind} />
       </main>
     </>
   )

@@ -11,7 +11,7 @@ import type { ViewProps } from '../session/session.ts'
 import { type ClusterState, loadCluster, type MemberState, resilienceOf } from './member-state.ts'
 import { MembershipDialog } from './membership-dialog.tsx'
 
-export function ClusterView({ session }: ViewProps) {
+export function ClusterView({ session, machineKind }: ViewProps) {
   const { data, error } = usePolling(() => loadCluster(session), 1_000, [session])
   const [change, setChange] = useState<PlannedChange | null>(null)
   const [fault, setFault] = useState<string | null>(null)
@@ -51,15 +51,7 @@ export function ClusterView({ session }: ViewProps) {
           ))}
         </div>
       </section>
-      <section class="card">
-        <h2>Add a node</h2>
-        <p class="quiet">
-          Start it with an empty data directory, as a standalone process or in your application. It appears above when
-          it waits for admission.
-        </p>
-        <pre>{`stretto start --id NAME --listen HOST:PORT --join ${address}`}</pre>
-        <pre>{`await startStore({ id: 'NAME', listen: 'HOST:PORT', dataDir: 'data/NAME', join: ['${address}'] })`}</pre>
-      </section>
+      {machineKind !== null && <AddNode address={address} machineKind={machineKind} />}
       {change !== null && (
         <MembershipDialog
           session={session}
@@ -150,5 +142,18 @@ function Member({ state: { member, status, level, text }, replaces, change, lead
         )}
       </div>
     </article>
+  )
+}
+
+function AddNode({ address, machineKind }: Pick<ViewProps, 'machineKind'> & { readonly address: string }) {
+  const command = machineKind === 'defined' ? 'stretto start --machine FILE' : 'stretto start'
+  const call = machineKind === 'key-value' ? 'startStore({' : 'startNode({ ...options,'
+  return (
+    <section class="card">
+      <h2>Add a node</h2>
+      <p class="quiet">Start it with an empty data directory. It appears above when it waits for admission.</p>
+      {machineKind !== 'deterministic' && <pre>{`${command} --id NAME --listen HOST:PORT --join ${address}`}</pre>}
+      <pre>{`await ${call} id: 'NAME', listen: 'HOST:PORT', dataDir: 'data/NAME', join: ['${address}'] })`}</pre>
+    </section>
   )
 }

@@ -6,7 +6,7 @@ import type { ViewProps } from '../session/session.ts'
 import { Breadcrumbs } from './breadcrumbs.tsx'
 import { toPath } from './key-path.ts'
 
-export function PrefixTable({ session: { db }, path }: ViewProps) {
+export function PrefixTable({ session: { db }, path }: Pick<ViewProps, 'session' | 'path'>) {
   const selection = parseSelection('keys/table', path)
   const prefix = selection.collection
   const open = (event: SubmitEvent): void => {

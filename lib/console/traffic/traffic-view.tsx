@@ -13,7 +13,7 @@ import { type NodeTraffic, type SlowRequest, type TotalTraffic, TrafficLoader, t
 const slowShown = 20
 const hotShown = 10
 
-export function TrafficView({ session }: ViewProps) {
+export function TrafficView({ session, machineKind }: ViewProps) {
   const loader = useMemo(() => new TrafficLoader(session), [session])
   const { data, error } = usePolling(() => loader.load(), 2_000, [loader])
   const [chosen, setChosen] = useState<string | null>(null)
@@ -37,7 +37,7 @@ export function TrafficView({ session }: ViewProps) {
       </section>
       <section class="card tables">
         <HotClients nodes={nodes} />
-        <HotKeys nodes={nodes} />
+        {machineKind === 'key-value' && <HotKeys nodes={nodes} />}
       </section>
       <ContendedKeys nodes={nodes} />
     </>

@@ -1,0 +1,146 @@
+// The tables, timers and effects of a defined machine.
+import { inspectMachine, type ListedTask, type StateName, type TaskKind } from '../../machine/administration.ts'
+import type { RowKey } from '../../machine/definition.ts'
+import { Fault, Table } from '../elements/components.tsx'
+import { usePolling } from '../elements/polling.ts'
+import type { ViewProps } from '../session/session.ts'
+import { Listing, machineAddress } from './listing.tsx'
+import { fieldTexts, machineValueText } from './value-text.ts'
+
+type SessionProps = Pick<ViewProps, 'session'>
+
+export function MachineView({ session, path }: ViewProps) {
+  const terms = Object.fromEntries(new URLSearchParams(path))
+  const { kind, name } = terms
+  if (name === undefined) return <Overview session={session} />
+  const props = { session, name, terms }
+  return (
+    <section class="card" key={path}>
+      <h2 class="crumbs">
+        <a href="#/machine">Machine</a>
+        <span>
+          {kind} {name}
+        </span>
+      </h2>
+      {kind === 'timer' || kind === 'effect' ? <Tasks {...props} kind={kind} /> : <TableRows {...props} />}
+    </section>
+  )
+}
+
+function Overview({ session }: SessionProps) {
+  const { data, error } = usePolling(() => inspectMachine(session.machine, 'overview'), 2_000, [session])
+  if (error !== null) return <Fault text={error} variant="card" />
+  if (data === null) return <p class="quiet">Loading …</p>
+  return (
+    <>
+      {data.pausesTasks && <p class="card warn">The node that has answered runs with its timers and effects paused.</p>}
+      <section class="card wide">
+        <h2>Tables, timers and effects</h2>
+        <Table columns={['Name', 'Kind', 'Earliest due', 'Problems']}>
+          {data.names.map(each => (
+            <NameRow key={`${each.kind} ${each.name}`} {...each} />
+          ))}
+        </Table>
+      </section>
+      <section class="card">
+        <h2>Commands</h2>
+        <p>{data.commands.join(', ') || 'There are none.'}</p>
+        <h2>Queries</h2>
+        <p>{data.queries.join(', ') || 'There are none.'}</p>
+      </section>
+    </>
+  )
+}
+
+function NameRow({ kind, name, earliestDue, hasFailingTasks, isDeclared }: StateName) {
+  return (
+    <tr>
+      <td>
+        <a href={machineAddress({ kind, name })}>{name}</a>
+      </td>
+      <td>{kind}</td>
+      <td>{kind !== 'table' && (earliestDue?.toLocaleString() ?? 'none waits')}</td>
+      <td>
+        {hasFailingTasks && (
+          <a class="badge bad" href={machineAddress({ kind, name, only: 'failing' })}>
+            failing
+          </a>
+        )}{' '}
+        {!isDeclared && <span class="badge warn">not declared</span>}
+      </td>
+    </tr>
+  )
+}
+
+interface NameProps extends SessionProps {
+  readonly name: string
+  readonly terms: Readonly<Record<string, string>>
+}
+
+function TableRows({ session, name, terms }: NameProps) {
+  const { prefix = '' } = terms
+  const filter = (event: SubmitEvent): void => {
+    event.preventDefault()
+    const typed = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string
+    location.hash = machineAddress({ kind: 'table', name, prefix: typed })
+  }
+  return (
+    <>
+      <form class="tools" onSubmit={filter}>
+        <input
+          type="search"
+          name="prefix"
+          aria-label="Beginning of the key"
+          placeholder={'beginning of the key, such as ad, "42", 42 or ["ada", 7]'}
+          defaultValue={prefix}
+        />
+        <button>Filter</button>
+      </form>
+      <Listing
+        terms={terms}
+        load={position => inspectMachine(session.machine, 'rows', { name, prefix: parsePrefix(prefix), ...position })}
+        cellsOf={({ value }) => fieldTexts(value)}
+      />
+    </>
+  )
+}
+
+/** Text that is not a string, a number or an array in JSON stands for itself. The node checks the parts of an array. */
+function parsePrefix(text: string): RowKey {
+  if (text === '') return []
+  try {
+    return /^[-\d"[]/.test(text) ? JSON.parse(text) : text
+  } catch {
+    return text
+  }
+}
+
+function Tasks({ session, kind, name, terms }: NameProps & { readonly kind: TaskKind }) {
+  const failing = terms['only'] === 'failing'
+  const toggle = (): void => {
+    location.hash = machineAddress({ kind, name, ...(!failing && { only: 'failing' }) })
+  }
+  return (
+    <>
+      <label class="tools">
+        <input type="checkbox" checked={failing} onChange={toggle} /> only failing {kind}s, the oldest first
+      </label>
+      <Listing
+        terms={terms}
+        load={position => inspectMachine(session.machine, 'tasks', { kind, name, failing, ...position })}
+        cellsOf={cellsOfTask}
+      />
+    </>
+  )
+}
+
+function cellsOfTask({ due, failures, lastError, nextAttempt, data }: ListedTask): Map<string, string> {
+  const cells = new Map([['Due', due.toLocaleString()]])
+  if (lastError !== null)
+    cells
+      .set('Failures', String(failures))
+      .set('Last error', lastError)
+      .set('Next attempt', nextAttempt.toLocaleString())
+  if (data !== undefined) cells.set('Data', machineValueText(data))
+  return cells
+}

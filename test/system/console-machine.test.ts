@@ -1,0 +1,103 @@
+// The console of a cluster with an application's machine, in a real browser.
+import { join } from 'node:path'
+import { t } from 'tap'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
+import { startNode } from '../../lib/embedded/embed.ts'
+import { defineMachine, effect, machineClient, table, timer } from '../../lib/machine/machine.ts'
+import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
+
+const skip = chromiumFile === null ? 'no Chromium here' : false
+const note = `${'a long note, '.repeat(9)}and its end`
+
+const theatre = defineMachine({
+  state: {
+    seats: table<object, [row: string, seat: number]>(),
+    expiry: timer<number>(),
+    mail: effect<{ to: string }>()
+  },
+  commands: {
+    fill({ state, now }) {
+      for (let seat = 1; seat <= 22; seat++) {
+        state.seats.set(['A', seat], { price: BigInt(seat), since: now })
+        state.expiry.after(100 + seat, '1h')
+      }
+      state.seats.set(['B', 1], { note })
+      for (const to of ['ada', 'bob']) state.mail({ to })
+    }
+  },
+  timers: { expiry() {} }
+})
+
+t.test('the console shows what a machine has, and no tab that does not apply', { skip }, async t => {
+  const directory = t.testdir({})
+  const [defined, deterministic] = (await freePorts(2)).map(port => ({
+    id: 'n1',
+    listen: `127.0.0.1:${port}`,
+    dataDir: join(directory, String(port)),
+    ballast: '0',
+    log: { debug() {}, info() {}, warn() {}, error() {} }
+  }))
+  const handler = ({ to }: { to: string }): Promise<void> =>
+    to === 'ada' ? Promise.reject(new Error('no mail server')) : new Promise(() => {})
+  const effects = { mail: { handler, timeout: '1h' } } as const
+  let node = await startNode({ ...defined!, machine: theatre, effects, token: 'client', adminToken: 'operator' })
+  t.teardown(() => node.stop())
+  await machineClient<typeof theatre>(node).call.fill()
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${defined!.listen}/#/machine`)
+  const textsOf = (selector: string): Promise<unknown> =>
+    page.evaluate(`[...document.querySelectorAll('${selector}')].map(each => each.textContent)`)
+  const submit = (field: string, text: string): Promise<unknown> =>
+    page.evaluate(`document.forms[0].elements.${field}.value = '${text}'; document.forms[0].requestSubmit()`)
+
+  await page.shows('Password or token')
+  await submit('secret', 'client')
+  await page.shows('needs the `adminToken`')
+  await page.evaluate('location.reload()')
+  await page.shows('Password or token')
+  await submit('secret', 'operator')
+  await page.shows('seats\ttable')
+  t.strictSame(await textsOf('nav a'), ['Cluster', 'Traffic', 'Machine', 'Backup'])
+
+  await page.click('seats')
+  await page.click('Next page')
+  await page.shows('21n')
+  t.strictSame(await textsOf('td button'), ['["A", 21]', '["A", 22]', '["B", 1]'])
+  t.strictSame(await textsOf('th'), ['(key)', 'price', 'since', 'note'])
+  await page.click('["B", 1]')
+  await page.shows(note)
+  await page.click('Close')
+  await submit('prefix', '["B"]')
+  await page.shows('(key)\tnote')
+  t.strictSame(await textsOf('td button'), ['["B", 1]'])
+
+  await page.click('Machine')
+  await page.click('expiry')
+  await page.click('Next page')
+  await page.shows('First page')
+  t.strictSame(await textsOf('td button'), ['121', '122'])
+
+  await page.click('Machine')
+  await page.click('failing')
+  await page.shows('no mail server')
+  t.strictSame(await textsOf('td:last-child'), ['{"to": "ada"}'])
+  await page.evaluate("document.querySelector('[type=checkbox]').click()")
+  await page.shows('"bob"')
+
+  await node.stop()
+  const machine = defineMachine({ state: {}, commands: {} })
+  node = await startNode({ ...defined!, machine, pauseTasks: true, token: 'operator' })
+  await page.click('Machine')
+  await page.shows('paused')
+  t.strictSame(await textsOf('.badge.warn'), Array(3).fill('not declared'))
+
+  await node.stop()
+  const answer = t.captureFn(() => new Uint8Array(0))
+  node = await startNode({ ...deterministic!, machine: { apply: answer, query: answer } })
+  await page.evaluate(`location.href = 'http://${deterministic!.listen}/#/machine'`)
+  await page.shows('await startNode(')
+  t.strictSame(await textsOf('nav a'), ['Cluster', 'Traffic', 'Backup'])
+  await page.click('Traffic')
+  await page.shows('Most active clients')
+  t.notMatch(await page.evaluate('document.body.innerText'), /Hot keys/)
+  t.equal(answer.calls.length, 0, 'a deterministic machine gets no request of the console')
+})
