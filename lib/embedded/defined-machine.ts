@@ -28,11 +28,10 @@ export class RunningDefinition {
 
   /** Returns the function that opens the machine in a directory, for each run of the node. */
   factory(options: Pick<ServerOptions, 'memoryBytes'>): (directory: string) => ServerMachine {
-    const open = tableMachineFactory(
+    return tableMachineFactory(
       options,
       (store, memtableBytesMax) => new DefinedMachine(this.host, store, memtableBytesMax)
     )
-    return directory => ({ ...open(directory), isDefined: true })
   }
 
   /** Returns why `next` cannot take over, as a part of an error message, or null if it has. @throws UsageError */
