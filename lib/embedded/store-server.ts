@@ -60,7 +60,7 @@ async function createNode(thread: unknown, options: ServerOptions, log: NodeLog)
 async function inThisThread(options: ServerOptions, log: NodeLog, reason: string | null): Promise<StoreServer> {
   const obstacle = reason === null ? '' : ` (no thread has started: ${reason})`
   requireSync(`let the node have a thread, with --allow-worker and without \`thread: false\`${obstacle}`)
-  const { createKvServer } = await import('./local-server.ts')
+  const { createKvServer } = await import('./kv-server.ts')
   const server = createKvServer(options, log)
   return { server, links: linksInMemory(server), mainThreadReason: reason }
 }
