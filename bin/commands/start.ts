@@ -249,12 +249,12 @@ async function startNode(
   try {
     if (machine === null) return await startServer(options, log, halt)
     const { createMachineServer } = await import('../../lib/embedded/local-server.ts')
-    halt.throwIfAborted()
-    const { server } = createMachineServer(machine, machine.tokens, options, log)
-    const stop = (): void => void server.stop().catch(() => {})
-    halt.addEventListener('abort', stop)
-    await server.start().finally(() => halt.removeEventListener('abort', stop))
-    return server
+    return await startServer(
+      options,
+      log,
+      halt,
+      () => createMachineServer(machine, machine.tokens, options, log).server
+    )
   } catch (error) {
     if (halt.aborted) return null
     throw startErrorOf(error, options) ?? error

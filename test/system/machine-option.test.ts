@@ -43,9 +43,11 @@ t.test('a cluster runs the module, with its tokens, and its effects unless they 
   t.match(await run('admin', 'machine', 'effects', 'mail'), { code: 0, out: 'ada\n' })
   t.equal(await cluster.stop(), 0)
   t.notMatch(cluster.out, /mail to|greeting/)
+  t.match(cluster.out, /stopped/)
 
   cluster = new Running(args)
   t.not(await cluster.ended(), 0, 'the key-value store does not take the data over')
+  t.match(cluster.err, /belongs to a machine of defineMachine/)
 
   cluster = new Running(args, { STRETTO_MACHINE: file('mailer.mjs'), STRETTO_ADMIN_TOKEN: 'of an application' })
   await cluster.printed(/mail to ada/)
