@@ -20,7 +20,8 @@ const outcome = { status: fc.nat(30), revision: count, answer: fc.option(bytes) 
 const verdict = fc.oneof(
   fc.record(outcome),
   fc.record({ ...outcome, answerTooLarge: fc.constant<true>(true) }),
-  fc.record({ ...outcome, reason: text })
+  // A reason marks a refusal, which a reply never gives the status 0: see `replyStatusOf`.
+  fc.record({ ...outcome, status: fc.integer({ min: 1, max: 30 }), reason: text })
 )
 
 /** Byte strings come back as views of another kind: compared by their content. */
