@@ -61,7 +61,8 @@ export class ResultStore {
   }
 
   /** Keeps what the session table does not: nothing for most results. */
-  add(session: string, serial: number, { answer, reason, replyRevision }: CommandResult): void {
+  add(session: string, serial: number, result: CommandResult): void {
+    const { answer, reason, replyRevision } = result
     const isLong = answer !== null && answer.length > keptAnswerBytesMax
     if (!isLong && reason === undefined && replyRevision === undefined) return
     this.#add(session, serial, isLong ? new Uint8Array(answer) : null, reason ?? null, replyRevision)
