@@ -110,6 +110,6 @@ if (yarn('node', 'use.mjs') !== '2000 1') throw new Error('a store does not work
 assert.equal(yarn('node', write('pnp/order.mjs', orderProgram())), orderOutput.trim())
 console.log(`Yarn ${yarn('--version')} runs a store and its thread from archives`)
 const [, program] = /```js first\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/core/first-steps.md', 'utf8'))
-write('first.mts', `${program}\nimport 'stretto/node'`)
+write('first.mts', `${program}\nimport 'stretto/machine'\nimport 'stretto/node'\nimport 'stretto/sim'`)
 run('npx', ['tsc', '--strict', '--noEmit', '--module', 'nodenext', '--target', 'es2022', 'first.mts'])
 console.log('TypeScript 5.0 compiles the program of first-steps.md')

@@ -7,9 +7,9 @@ export type WriteResult =
   | { readonly kind: 'answer'; readonly answer: RecordResult }
   /** The answer of the node that the write was forwarded to, encoded as for a client of that node. */
   | { readonly kind: 'relayed'; readonly bytes: Uint8Array }
-  | Refusal
+  | RefusedWrite
 
-export interface Refusal {
+export interface RefusedWrite {
   readonly kind: 'refused'
   readonly code: ErrorCode
   readonly fate: Fate
@@ -18,7 +18,12 @@ export interface Refusal {
   readonly reason?: ErrorReason
 }
 
-export function refusal(code: ErrorCode, fate: Fate, text: string, retryAfterMs: number | null = null): Refusal {
+export function refusedWrite(
+  code: ErrorCode,
+  fate: Fate,
+  text: string,
+  retryAfterMs: number | null = null
+): RefusedWrite {
   return { kind: 'refused', code, fate, text, retryAfterMs }
 }
 
@@ -32,7 +37,7 @@ export const awaitingSnapshotError = new StrettoError('UNAVAILABLE', 'the state 
 
 /** For the pending writes at the end of a run, by its cause. */
 export const endRefusals = {
-  stopped: refusal('STOPPED', 'unknown', stoppedError.message),
-  failed: refusal('UNAVAILABLE', 'unknown', 'the node failed before the request was answered', 0),
-  stateReplaced: refusal('UNAVAILABLE', 'unknown', 'this node replaces its state and restarts', 0)
+  stopped: refusedWrite('STOPPED', 'unknown', stoppedError.message),
+  failed: refusedWrite('UNAVAILABLE', 'unknown', 'the node failed before the request was answered', 0),
+  stateReplaced: refusedWrite('UNAVAILABLE', 'unknown', 'this node replaces its state and restarts', 0)
 }

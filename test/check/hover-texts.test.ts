@@ -18,6 +18,7 @@ const modules = [
   'lib/queue/queue.ts',
   'lib/collection/collection.ts',
   'lib/embedded/embed.ts',
+  'lib/machine/machine.ts',
   ...adapters
 ]
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { packCall, packReply, unpackReply } from '../../lib/machine/calls.ts'
-import { defineMachine, type RowRange, table } from '../../lib/machine/machine.ts'
+import { defineMachine, type RowSelection, table } from '../../lib/machine/machine.ts'
 import { LiveQueries } from '../../lib/machine/run/live-queries.ts'
 import { keyBytes } from '../../lib/protocol/kv/key-text.ts'
 import type { WatchSink } from '../../lib/state/watch-feed.ts'
@@ -16,7 +16,7 @@ const machine = defineMachine({
       value === null ? rows.delete(key) : rows.set(key, value)
   },
   queries: {
-    joined: ({ state: { rows } }, range: RowRange<number>) =>
+    joined: ({ state: { rows } }, range: RowSelection<number>) =>
       rows.list(range).map(({ key, value }) => [key, rows.get(value)])
   }
 })
@@ -30,7 +30,7 @@ function setUp() {
   const entries: WatchSink['entries'] = (number, { body }) => answers[number]!.push(unpackReply(body))
   const sink = { open: true, entries, events() {}, progress() {}, ended: () => assert.fail('a live query has ended') }
   const feed = live.feed(sink)
-  const watch = (input: RowRange<number>, credit = 1e9) =>
+  const watch = (input: RowSelection<number>, credit = 1e9) =>
     feed.begin(answers.push([]) - 1, packCall({ kind: 1, name: 'joined', input }), credit)
   const runsAfter = (...writes: number[][]): number => {
     for (const write of writes) leader.call('put', write)
@@ -49,7 +49,7 @@ t.test('each subscriber has the current answer, and gets no answer twice in a ro
   })
   const property = fc.property(steps, all => {
     const { leader, answers, watch } = setUp()
-    const ranges: RowRange<number>[] = []
+    const ranges: RowSelection<number>[] = []
     for (const step of all) {
       if (Array.isArray(step)) for (const write of step) leader.call('put', write)
       else watch(ranges[ranges.push(step) - 1]!)

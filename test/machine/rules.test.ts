@@ -7,7 +7,7 @@ import {
   checked,
   defineMachine,
   effect,
-  type RowRange,
+  type RowSelection,
   type RuleContext,
   table,
   timer
@@ -100,7 +100,7 @@ t.test('invalid input and unknown names have errors of their own, and are not lo
 })
 
 t.test('a rule lists pending and applied rows like one sorted map, and a query only the applied ones', async t => {
-  type Step = { writes: [string, number | null][]; range: RowRange<string>; fails: boolean }
+  type Step = { writes: [string, number | null][]; range: RowSelection<string>; fails: boolean }
   const machine = defineMachine({
     state: { row: table<number>(), rows: table<number>() },
     commands: {
@@ -113,7 +113,7 @@ t.test('a rule lists pending and applied rows like one sorted map, and a query o
         return fails ? refuse('NO') : row.list(range)
       }
     },
-    queries: { list: ({ state }, range: RowRange<string>) => state.row.list(range) }
+    queries: { list: ({ state }, range: RowSelection<string>) => state.row.list(range) }
   })
   const listOf = (
     rows: Map<string, number | null>,

@@ -4,7 +4,7 @@ import { concatBytes } from '../../lib/base/bytes.ts'
 import { type ErrorCode, numberOfCode } from '../../lib/base/errors.ts'
 import { LatencyHistogram } from '../../lib/base/latency-histogram.ts'
 import { encodeWriteResult, outcomeOf } from '../../lib/node/run/write-outcome.ts'
-import { refusal, type WriteResult } from '../../lib/node/write-result.ts'
+import { refusedWrite, type WriteResult } from '../../lib/node/write-result.ts'
 import { type CommandResult, sessionExpiredError } from '../../lib/protocol/command-result.ts'
 import { commandOp, packCommand } from '../../lib/protocol/kv/commands.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
@@ -85,7 +85,7 @@ t.test('each command of a write counts under its own outcome, also if another no
     t.same(countsAfter(put, { kind: 'relayed', bytes }), counts, 'of the leader')
     t.same(countsAfter(put, { kind: 'relayed', bytes: concatBytes([explained, bytes]) }), counts, 'with its timings')
   }
-  t.same(countsAfter(put, refusal('NO_SPACE', 'not-applied', 'full')), { 'put no_space': 3 })
+  t.same(countsAfter(put, refusedWrite('NO_SPACE', 'not-applied', 'full')), { 'put no_space': 3 })
   const resolve = new Uint8Array(put)
   resolve[recordOffset.kind] = recordKind.resolve
   t.same(countsAfter(resolve, { kind: 'answer', answer: mixed }), { 'resolve ok': 1 }, 'the outcomes are its answer')

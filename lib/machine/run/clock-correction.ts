@@ -2,8 +2,8 @@
 //
 // When the date steps back, the leader visits every task once. It cannot know whether the earlier or the present date
 // is the wrong one. So a task begins its wait again only if that ends before the date at which it was stored, and it
-// resumes the original wait if the clocks return. A step back therefore makes no task early, and at most doubles a wait.
-// A timer with a fixed date always waits for that date.
+// resumes the original wait if the clocks return. A step back therefore makes no task early, and at most doubles a
+// wait. A timer with a fixed date always waits for that date.
 import { formatDuration } from '../../base/duration-text.ts'
 import type { ExecutionTerms } from '../../state/executor.ts'
 import { packValue } from '../values.ts'

@@ -15,11 +15,11 @@ import { machineNamePattern } from '../define.ts'
 import type { MachineDefinition } from '../definition.ts'
 import { packValue, unpackValue } from '../values.ts'
 import { decodeRowKey, encodePrefix, encodeRowKey, keySpace, rangeUnder, tablePrefix, taskGroupOf } from './keys.ts'
-import type { RowSource, RowTarget, StoredRow } from './stored-rows.ts'
+import type { StoredRow, StoredRows, WritableRows } from './stored-rows.ts'
 import { deleteTask, dueDateOf, parseTaskEntry, readTask, readTaskData } from './tasks.ts'
 
 interface Inspected {
-  readonly rows: RowSource
+  readonly rows: StoredRows
   readonly definition: MachineDefinition
   readonly pausesTasks: boolean
 }
@@ -58,7 +58,7 @@ export function administrationQuery(name: string, input: unknown, inspected: Ins
 }
 
 /** Throws for malformed input. */
-export function administrationCommand(name: string, input: unknown, rows: RowTarget): unknown {
+export function administrationCommand(name: string, input: unknown, rows: WritableRows): unknown {
   const cancel = (request: TaskCancellation): number => {
     const group = checkedGroup(request.kind, request.name)
     if (request.keys.length > pageItemsMax) refuseInput(`one call cancels at most ${pageItemsMax} tasks`)
@@ -80,7 +80,7 @@ function checkedGroup(kind: TaskKind, name: string): string {
 }
 
 /** Describes every declared or stored name. It reads a few rows for each, however many there are. */
-export function stateNames(rows: RowSource, definition: MachineDefinition): StateName[] {
+export function stateNames(rows: StoredRows, definition: MachineDefinition): StateName[] {
   const describe = (kind: StateName['kind'], name: string): StateName => {
     const [queued, failing] = [keySpace.queue, keySpace.failing].map(space => {
       const [first] = kind === 'table' ? [] : rows.scan(rangeUnder(space + taskGroupOf(kind, name)))
@@ -94,7 +94,7 @@ export function stateNames(rows: RowSource, definition: MachineDefinition): Stat
   return kinds.flatMap(kind => namesOfKind(kind, rows, definition).map(name => describe(kind, name)))
 }
 
-function namesOfKind(kind: StateName['kind'], rows: RowSource, definition: MachineDefinition): string[] {
+function namesOfKind(kind: StateName['kind'], rows: StoredRows, definition: MachineDefinition): string[] {
   return [...declaredNames(kind, definition), ...undeclaredNames(kind, rows, definition)]
 }
 
@@ -103,7 +103,7 @@ function declaredNames(kind: StateName['kind'], { state }: MachineDefinition): s
 }
 
 /** Reads only the gaps between the declared names, and so passes none of their deleted rows. */
-export function undeclaredNames(kind: StateName['kind'], rows: RowSource, definition: MachineDefinition): string[] {
+export function undeclaredNames(kind: StateName['kind'], rows: StoredRows, definition: MachineDefinition): string[] {
   const space = kind === 'table' ? keySpace.row : keySpace.task + kind[0]
   const found: string[] = []
   let last = ''
@@ -118,7 +118,7 @@ export function undeclaredNames(kind: StateName['kind'], rows: RowSource, defini
 }
 
 function pageOf<Item>(
-  rows: RowSource,
+  rows: StoredRows,
   prefix: string,
   { after, limit = 100 }: ListingRequest,
   itemOf: (row: StoredRow) => Item
@@ -137,7 +137,7 @@ function pageOf<Item>(
   return { items, cursor: null }
 }
 
-function listedTask(rows: RowSource, entry: string): ListedTask {
+function listedTask(rows: StoredRows, entry: string): ListedTask {
   const { group, key } = parseTaskEntry(entry)
   const task = readTask(rows, group, key)!
   const { runAt, failures, lastError } = task

@@ -11,13 +11,13 @@ import { StateFault } from '../../state/application/command-execution.ts'
 import { WatcherIndex } from '../../state/kv/watch/watcher-index.ts'
 import type { WatchFeed, WatchSink } from '../../state/watch-feed.ts'
 import type { StoredRange } from './keys.ts'
-import type { AppliedState, RowSource } from './stored-rows.ts'
+import type { AppliedRows, StoredRows } from './stored-rows.ts'
 
 interface LiveQueriesParts {
   readonly env: Env
-  readonly applied: AppliedState
+  readonly applied: AppliedRows
   /** @throws StrettoError if another node should be asked */
-  readonly reply: (call: Uint8Array, rows: RowSource) => Uint8Array
+  readonly reply: (call: Uint8Array, rows: StoredRows) => Uint8Array
 }
 
 interface SharedQuery {
@@ -197,7 +197,7 @@ export class LiveQueries {
 }
 
 /** A scan that ends at its limit depends only on the part of its range that it has passed. */
-function recordingReads(rows: RowSource, record: (range: StoredRange) => void): RowSource {
+function recordingReads(rows: StoredRows, record: (range: StoredRange) => void): StoredRows {
   return {
     get(key) {
       record({ from: key, to: `${key}\0` })

@@ -16,7 +16,7 @@ import type {
 import { Refusal } from '../refusal.ts'
 import { tablePrefix, taskGroupOf } from './keys.ts'
 import { RuleRun, type RuleTerms } from './rule-run.ts'
-import type { RowSource } from './stored-rows.ts'
+import type { StoredRows } from './stored-rows.ts'
 import { dueDateOf } from './tasks.ts'
 
 export interface EffectSettings {
@@ -59,7 +59,7 @@ export class MachineRelease {
     return this.#call(rule, whole, input, new RuleRun(terms.rows, terms))
   }
 
-  runQuery(query: MachineFunction, input: unknown, version: number, rows: RowSource): unknown {
+  runQuery(query: MachineFunction, input: unknown, version: number, rows: StoredRows): unknown {
     return this.#call(query, { state: this.#state, version, refuse: this.#refuse }, input, new RuleRun(rows, null))
   }
 

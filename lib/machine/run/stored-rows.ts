@@ -15,21 +15,21 @@ export interface RowChange {
   readonly value: Uint8Array | null
 }
 
-export interface RowSource {
+export interface StoredRows {
   get(key: string): Uint8Array | null
   /** Rows must not change during the iteration. */
   scan(range: StoredRange, reverse?: boolean): Iterable<StoredRow>
 }
 
-export interface RowTarget extends RowSource {
+export interface WritableRows extends StoredRows {
   /** Null deletes the row. */
   put(key: string, value: Uint8Array | null): void
 }
 
-export interface AppliedState {
+export interface AppliedRows {
   readonly revision: number
   /** They can be read only within `reading`. */
-  readonly rows: RowSource
+  readonly rows: StoredRows
   /**
    * @param turn - How often this read has been interrupted before.
    * @throws StrettoError if a row cannot be read; StateFault if the read must be repeated in another turn
@@ -37,7 +37,7 @@ export interface AppliedState {
   reading<Result>(read: () => Result, turn: number): Result
 }
 
-export function rowSourceOf(view: TableView): RowSource {
+export function storedRowsOf(view: TableView): StoredRows {
   return {
     get: key => view.get(keyBytes(key)),
     *scan({ from, to }, reverse) {

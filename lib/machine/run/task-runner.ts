@@ -2,11 +2,11 @@
 import type { ExecutionTerms } from '../../state/executor.ts'
 import type { MachineHost } from './host.ts'
 import type { PendingRows } from './pending-rows.ts'
-import type { AppliedState } from './stored-rows.ts'
+import type { AppliedRows } from './stored-rows.ts'
 
 export interface TaskRunnerParts {
   readonly host: MachineHost
-  readonly applied: AppliedState
+  readonly applied: AppliedRows
   readonly pending: PendingRows
   /** Asks for a turn, because `waitMs` has fallen. */
   readonly wake: () => void

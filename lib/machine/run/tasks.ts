@@ -2,7 +2,7 @@
 import { shorten } from '../../base/message-text.ts'
 import { packValue, unpackValue } from '../values.ts'
 import { encodeParts, keySpace, numberPartAt, numberPartBytes } from './keys.ts'
-import type { RowSource, RowTarget } from './stored-rows.ts'
+import type { StoredRows, WritableRows } from './stored-rows.ts'
 
 /** All dates are Unix milliseconds. */
 export interface Task {
@@ -69,7 +69,7 @@ export function dueDateOf({ due, runAt }: Task): Date {
   return new Date(Math.min(due, runAt))
 }
 
-export function readTask(rows: RowSource, group: string, key: string): Task | null {
+export function readTask(rows: StoredRows, group: string, key: string): Task | null {
   const bytes = rows.get(keySpace.task + group + key)
   if (bytes === null) return null
   const values = unpackValue(bytes) as readonly unknown[]
@@ -78,13 +78,13 @@ export function readTask(rows: RowSource, group: string, key: string): Task | nu
   return task as unknown as Task
 }
 
-export function readTaskData(rows: RowSource, { group, key }: Task): unknown {
+export function readTaskData(rows: StoredRows, { group, key }: Task): unknown {
   const bytes = rows.get(keySpace.data + group + key)
   return bytes === null ? undefined : unpackValue(bytes)
 }
 
 /** Stores a task in place of `previous`. Its data has a row of its own, so that recording a failure writes little. */
-export function putTask(rows: RowTarget, task: Task, previous: Task | null, data?: Uint8Array): void {
+export function putTask(rows: WritableRows, task: Task, previous: Task | null, data?: Uint8Array): void {
   const { group, key } = task
   if (previous !== null) putEntries(rows, previous, null)
   putEntries(rows, task, nothing)
@@ -94,19 +94,19 @@ export function putTask(rows: RowTarget, task: Task, previous: Task | null, data
   if (date > latestStoredDate(rows) + clockStepMs) rows.put(keySpace.clock, packValue(date))
 }
 
-export function deleteTask(rows: RowTarget, task: Task): void {
+export function deleteTask(rows: WritableRows, task: Task): void {
   const { group, key } = task
   putEntries(rows, task, null)
   rows.put(keySpace.task + group + key, null)
   if (rows.get(keySpace.data + group + key) !== null) rows.put(keySpace.data + group + key, null)
 }
 
-export function latestStoredDate(rows: RowSource): number {
+export function latestStoredDate(rows: StoredRows): number {
   const bytes = rows.get(keySpace.clock)
   return bytes === null ? 0 : (unpackValue(bytes) as number)
 }
 
-function putEntries(rows: RowTarget, { group, key, runAt, due, failures }: Task, value: Uint8Array | null): void {
+function putEntries(rows: WritableRows, { group, key, runAt, due, failures }: Task, value: Uint8Array | null): void {
   rows.put(keySpace.queue + group + encodeParts(runAt) + key, value)
   if (failures > 0) rows.put(keySpace.failing + group + encodeParts(due) + key, value)
 }

@@ -3,13 +3,13 @@ import type { Outcome } from '../../protocol/command-result.ts'
 import { keyText } from '../../protocol/kv/key-text.ts'
 import { OrderedKeys } from '../../storage/rows/ordered-keys.ts'
 import { applyOutcome } from '../run/outcome.ts'
-import { type AppliedState, type RowChange, type RowSource, type StoredRow, scanOrdered } from '../run/stored-rows.ts'
+import { type AppliedRows, type RowChange, type StoredRow, type StoredRows, scanOrdered } from '../run/stored-rows.ts'
 
 /** One replica without a disk. */
-export class MemoryState implements AppliedState {
+export class MemoryState implements AppliedRows {
   revision = 1
   readonly #rows = new OrderedKeys<StoredRow>()
-  readonly rows: RowSource = {
+  readonly rows: StoredRows = {
     get: key => this.#rows.get(key)?.value ?? null,
     scan: (range, reverse = false) => scanOrdered(this.#rows, range, reverse)
   }

@@ -10,7 +10,7 @@ import type { Raft } from '../../raft/interface.ts'
 import { fewestVoters } from '../../raft/membership.ts'
 import type { Index, MemberKey } from '../../raft/types.ts'
 import type { ReadConditions } from '../node-parts.ts'
-import { type Refusal, refusal } from '../write-result.ts'
+import { type RefusedWrite, refusedWrite } from '../write-result.ts'
 import { BackupHealth, type BackupHealthParts } from './backup-health.ts'
 
 interface BackupGateParts extends BackupHealthParts {
@@ -20,7 +20,7 @@ interface BackupGateParts extends BackupHealthParts {
 
 interface WaitingRequests {
   readonly reads: { refuseRetried(createError: () => StrettoError, now: number): void }
-  readonly proposer: { refuseWaiting(refused: Refusal): void }
+  readonly proposer: { refuseWaiting(refused: RefusedWrite): void }
 }
 
 /** Every new leader of a small cluster waits briefly for its lease. Requests wait with it, which is faster. */
@@ -71,7 +71,7 @@ export class BackupGate {
   }
 
   /** Returns the answer to a new write that this node must not accept; null if it may. */
-  writeRefusal(leads: boolean, now: number): Refusal | null {
+  writeRefusal(leads: boolean, now: number): RefusedWrite | null {
     const reason = this.#whyCannotKeepWrites
     // The obstacle is the better text, because it includes what the bucket has answered.
     if (reason !== null) return unavailable(this.health.obstacle ?? reason)
@@ -146,6 +146,6 @@ export class BackupGate {
   }
 }
 
-function unavailable(reason: string): Refusal {
-  return refusal('UNAVAILABLE', 'not-applied', reason, retryAfterMs)
+function unavailable(reason: string): RefusedWrite {
+  return refusedWrite('UNAVAILABLE', 'not-applied', reason, retryAfterMs)
 }

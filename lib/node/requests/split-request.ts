@@ -3,12 +3,12 @@ import { concatBytes, readU64, writeU16, writeU32, writeU64 } from '../../base/b
 import type { CommandResult } from '../../protocol/command-result.ts'
 import { pack, unpack } from '../../protocol/msgpack.ts'
 import { commandHeaderBytes, commandOffset, commandsIn, recordOffset } from '../../protocol/record.ts'
-import { type Refusal, refusal, type WriteResult } from '../write-result.ts'
+import { type RefusedWrite, refusedWrite, type WriteResult } from '../write-result.ts'
 import type { QueuedRequest } from './request-queue.ts'
 
 /** Further answers are left out, as for the key-value store, so that the reply fits into a message. */
 const answersBytesMax = 50_331_648
-const partlyAnswered = refusal('UNAVAILABLE', 'unknown', 'only a part of the commands was answered', 0)
+const partlyAnswered = refusedWrite('UNAVAILABLE', 'unknown', 'only a part of the commands was answered', 0)
 
 /** Makes the records of one request, and joins their results. */
 export class SplitRequest {
@@ -46,7 +46,7 @@ export class SplitRequest {
   }
 
   /** Refuses the remaining commands. Earlier ones may be applied, and the session then answers their retry. */
-  refuse(refused: Refusal): null {
+  refuse(refused: RefusedWrite): null {
     this.#answer(this.position === 0 ? refused : { ...refused, fate: 'unknown' })
     return null
   }

@@ -17,8 +17,8 @@ import type { ProcessRun } from '../world/scheduler.ts'
 import { CommittedHistory, fingerprintOf } from './committed-history.ts'
 import type { Releases } from './releases.ts'
 
-/** The date at which a run begins, as in `testMachine`. */
-export const firstDate = Date.UTC(2030, 0)
+/** The date at which a run begins: the first moment of 2030, as in `testMachine`. */
+export const firstDate = 1_893_456_000_000
 /** Small, so that commands also wait for the end of a flush. */
 const memtableBytesMax = 65_536
 

@@ -13,7 +13,7 @@ import {
 } from '../../machine/client.ts'
 import type { MachineDefinition } from '../../machine/definition.ts'
 import type { DefinedMachine } from '../../machine/run/defined-machine.ts'
-import { rowSourceOf } from '../../machine/run/stored-rows.ts'
+import { storedRowsOf } from '../../machine/run/stored-rows.ts'
 import { type MachineView, type NamedInvariant, runInvariants } from '../application/checks.ts'
 import { type ProgramEnvironment, type ProgramOptions, ProgramWorkload } from '../application/program-workload.ts'
 import { loadRows, saveRows } from '../application/table-model.ts'
@@ -155,7 +155,7 @@ export class DefinedWorkload extends ProgramWorkload {
     const { version } = replicated!
     try {
       const saved = (machine!.made.machine as DefinedMachine).read(saveRows)
-      const rows = rowSourceOf(loadRows(saved))
+      const rows = storedRowsOf(loadRows(saved))
       const queries = Object.entries(current.definition.queries)
       const query = queries.map(([name, run]) => [
         name,

@@ -8,7 +8,7 @@ import { compareText } from '../../storage/rows/memtable-keys.ts'
 type Pair = [text: string, row: Row]
 
 /** Sorted by the text of the key. */
-export interface Rows {
+export interface DatabaseRows {
   readonly size: number
   has(text: string): boolean
   get(text: string): Row | undefined
@@ -20,7 +20,7 @@ export interface Rows {
   getPairOrNextHigher(text: string): Pair | undefined
   nextHigherPair(text: string): Pair | undefined
   nextLowerPair(text: string): Pair | undefined
-  clone(): Rows
+  clone(): DatabaseRows
 }
 
 export interface Row {
@@ -58,9 +58,9 @@ const walBytesMax = 33_554_432
 /** The contents of one simulated LevelDB, which outlive the process that has it open. */
 export class SimDatabase {
   /** The rows that a power failure would leave. */
-  durable: Rows = noRows()
+  durable: DatabaseRows = noRows()
   /** The rows that readers see. */
-  seen: Rows = noRows()
+  seen: DatabaseRows = noRows()
   /** The process that has opened it. */
   openedBy: object | null = null
   observer: DatabaseObserver | null = null
@@ -71,7 +71,7 @@ export class SimDatabase {
   walCorrupt = false
   /** After a failed sync every write fails until the database is reopened. */
   syncFailed = false
-  #tables: Rows = noRows()
+  #tables: DatabaseRows = noRows()
   /** The durable part of the write-ahead file. */
   #wal: Write[] = []
   #walBytes = 0
@@ -209,15 +209,15 @@ export class SimDatabase {
   }
 }
 
-function noRows(): Rows {
+function noRows(): DatabaseRows {
   return new sortedBTree.default<string, Row>(undefined, compareText)
 }
 
-function apply(rows: Rows, write: Write): void {
+function apply(rows: DatabaseRows, write: Write): void {
   for (const operation of write) change(rows, operation)
 }
 
-function change(rows: Rows, { text, key, value }: DatabaseWrite): void {
+function change(rows: DatabaseRows, { text, key, value }: DatabaseWrite): void {
   if (value === null) rows.delete(text)
   else rows.set(text, { key, value })
 }

@@ -2,7 +2,7 @@
 import type { ChainedBatch, Level, LevelOperation, LevelRange, LevelWrite } from '../../storage/log/leveldb.ts'
 import { latinTextOf } from '../latin-text.ts'
 import type { DriveAccess } from './disk-settings.ts'
-import type { DatabaseWrite, Row, Rows, SimDatabase, Write } from './sim-database.ts'
+import type { DatabaseRows, DatabaseWrite, Row, SimDatabase, Write } from './sim-database.ts'
 import { VirtualPromise } from './virtual-promise.ts'
 
 interface SimLevelParts extends DriveAccess {
@@ -300,7 +300,7 @@ class SimCursor<T> {
 }
 
 /** The rows from `gte` to `lt`, exclusive. `rows` must not change meanwhile. */
-function* rowsIn(rows: Rows, gte: string, lt: string): Generator<Row, void> {
+function* rowsIn(rows: DatabaseRows, gte: string, lt: string): Generator<Row, void> {
   if (rows.size === 0) return
   for (const [text, row] of rows.entries(gte)) {
     if (text >= lt) return

@@ -115,7 +115,11 @@ function choose(
   const { metadata, sequence } = chosen
   const mismatch =
     metadata.clusterId === null ? null : machineMismatch('the data directory', metadata, 'this node', node)
-  if (mismatch !== null) return new OpenError('foreign-cluster', `${mismatch}: choose an empty data directory`)
+  if (mismatch !== null)
+    return new OpenError(
+      'foreign-cluster',
+      `${mismatch}: start the node with that machine, or choose another directory`
+    )
   // A node that waits for its cluster may get another id with another address.
   if (metadata.id !== id && metadata.clusterId !== null) {
     return new OpenError('foreign-id', `the data directory belongs to node ${metadata.id}, not to ${id}`)
