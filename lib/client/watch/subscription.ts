@@ -98,8 +98,9 @@ export abstract class SubscriptionRequest extends StreamRequest {
     const now = this.context.env.now()
     this.#refusedAt ??= now
     if (now - this.#refusedAt >= refusedMsMax) this.owner.begun(this)
-    // The node may be partitioned from the others: try another one.
-    if (reply.code === 'UNAVAILABLE') this.context.connections.reportRefusals(from)
+    // The node may be partitioned from the others: try another one. That skips the backoff, so it must not happen while
+    // healthy nodes refuse a query that their release lacks.
+    if (reply.code === 'UNAVAILABLE' && reply.reason !== 'unknown-name') this.context.connections.reportRefusals(from)
     super.delayed(reply, from)
   }
 }
