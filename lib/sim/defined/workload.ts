@@ -50,7 +50,7 @@ interface DefinedWorkloadOptions extends ProgramOptions {
   readonly invariants: readonly NamedInvariant<DefinedView>[]
 }
 
-type UntypedCalls = Readonly<Record<string, (input: never, options: never) => Promise<unknown>>>
+type UntypedCalls<Result> = Readonly<Record<string, (input: never, options: never) => Result>>
 
 /**
  * The `Workload` that `simulate` runs for a machine of `defineMachine`.
@@ -82,15 +82,19 @@ export class DefinedWorkload extends ProgramWorkload {
     endpoints = caller.endpoints
   ): DefinedClient<Machine> {
     const client = new MachineClient(caller.parts, endpoints, { timeout: callMsMax })
-    const { call, query, resolve, watch, isRefusal } = machineClient(this.#channelOf(client, caller))
-    const yielding = <All>(calls: UntypedCalls): All =>
-      functionsByName((name, input, options) => this.yielding(caller, () => calls[name]!(input, options)))
+    const { call, query, resolve, watch, isRefusal } = machineClient<Machine>(this.#channelOf(client, caller))
+    const yielding = <All>(calls: All): All =>
+      functionsByName((name, input, options) =>
+        this.yielding(caller, () => (calls as UntypedCalls<Promise<unknown>>)[name]!(input, options))
+      )
     return {
       call: yielding(call),
       query: yielding(query),
       resolve: yielding(resolve),
-      watch: functionsByName((name, input, options) => this.untilStopped(watch[name]!(input, options))),
-      isRefusal: isRefusal as DefinedClient<Machine>['isRefusal']
+      watch: functionsByName((name, input, options) =>
+        this.untilStopped((watch as object as UntypedCalls<AsyncIterator<unknown>>)[name]!(input, options))
+      ),
+      isRefusal
     }
   }
 
