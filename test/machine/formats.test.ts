@@ -31,7 +31,9 @@ t.test('a value returns as it was', async t => {
   for (const value of [special, own, nested(30), `\ufeff${'x'.repeat(99)}`])
     assert.deepEqual(unpackValue(packValue(value)), value)
   for (const value of [
-    new (class Money {})(),
+    new (class Money {
+      cents = 1
+    })(),
     /a/,
     () => {},
     Symbol('s'),

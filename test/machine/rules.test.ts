@@ -123,7 +123,7 @@ t.test('a rule lists pending and applied rows like one sorted map, and a query o
       .filter(key => rows.get(key) !== null && key.startsWith(prefix) && key >= from && key < to)
       .sort()
     const rest = reverse
-      ? keys.filter(key => key < (after ?? 'z')).reverse()
+      ? keys.filter(key => key < (after ?? 'z')).toReversed()
       : keys.filter(key => after === undefined || key > after)
     return rest.slice(0, limit).map(key => ({ key, value: rows.get(key) }))
   }

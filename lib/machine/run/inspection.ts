@@ -124,7 +124,8 @@ function pageOf<Item>(
   itemOf: (row: StoredRow) => Item
 ): ListingPage<Item> {
   const itemsMax = Math.min(pageItemsMax, parseCount(limit, 'limit', 1))
-  const from = after === undefined ? prefix : Buffer.from(String(after), 'base64url').toString('latin1')
+  if (after !== undefined && typeof after !== 'string') refuseInput('the cursor must be a string')
+  const from = after === undefined ? prefix : Buffer.from(after, 'base64url').toString('latin1')
   if (!from.startsWith(prefix)) refuseInput('the cursor belongs to another list', { reason: 'bad-cursor' })
   const items: Item[] = []
   let bytes = 0
