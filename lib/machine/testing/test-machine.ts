@@ -104,7 +104,8 @@ class SoleLeader {
 
   async propose(command: Uint8Array): Promise<Uint8Array | null> {
     const { status, answer, reason = 'not applied' } = this.#commit(this.#executor.execute(command, this.#terms)!)
-    if (status !== 0) throw Object.assign(new StrettoError(codeOfNumber(status), reason), { answer })
+    if (status !== 0)
+      throw Object.assign(new StrettoError(codeOfNumber(status), reason, { fate: 'not-applied' }), { answer })
     this.advance(0)
     return answer
   }

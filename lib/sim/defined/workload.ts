@@ -88,9 +88,9 @@ export class DefinedWorkload extends ProgramWorkload {
         this.yielding(caller, () => (calls as UntypedCalls<Promise<unknown>>)[name]!(input, options))
       )
     return {
-      call: functionsByName(yielding(call)),
-      query: functionsByName(yielding(query)),
-      resolve: functionsByName(yielding(resolve)),
+      call: yielding(call),
+      query: yielding(query),
+      resolve: yielding(resolve),
       watch: functionsByName((name, input, options) =>
         this.untilStopped((watch as object as UntypedCalls<AsyncIterator<unknown>>)[name]!(input, options))
       ),
