@@ -30,6 +30,6 @@ export class Refusal<Code extends string = string, Data = unknown> extends Error
    */
   static override [Symbol.hasInstance](value: unknown): boolean {
     if (Function.prototype[Symbol.hasInstance].call(this, value)) return true
-    return Object.hasOwn(this, Symbol.hasInstance) && isError(value) && value.name === 'Refusal'
+    return Object.hasOwn(this, Symbol.hasInstance) && isError(value) && value.name === 'Refusal' && 'fate' in value
   }
 }
