@@ -50,5 +50,6 @@ export function stringOfThrown(thrown: unknown): string {
 
 /** The message of an error, or the text of any other value that a function has thrown. */
 export function textOfThrown(thrown: unknown): string {
-  return stringOfThrown(isError(thrown) ? thrown.message : thrown)
+  // The message is read during the conversion, because its getter may throw.
+  return stringOfThrown({ toString: () => String(isError(thrown) ? thrown.message : thrown) })
 }

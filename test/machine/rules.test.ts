@@ -72,6 +72,20 @@ t.test('a mistake undoes rows, timers and effects, and is logged and counted', a
   }
 })
 
+t.test('a timer and an effect are retried although their error cannot be read', async t => {
+  const unreadable = { get: () => assert.fail('a bug in a getter') }
+  const fail = (): never => {
+    throw Object.defineProperties(new Error(), { stack: unreadable, message: unreadable })
+  }
+  const begin: Rule = ({ state }) => [state.later.after('a', 0), state.mail('a')]
+  const machine = defineMachine({ state, commands: { begin }, timers: { later: fail } })
+  const leader = new ManualLeader(machine, { mail: fail })
+  leader.call('begin')
+  leader.advance(1_500)
+  t.equal(leader.host.monitors.timer.get('later')!.counts.failed, 2)
+  t.equal(leader.host.monitors.effect.get('mail')!.counts.failed, 2)
+})
+
 t.test('one key gives one object, and only its last write is logged', async t => {
   const leader = leaderWith({
     rewrite({ state }) {

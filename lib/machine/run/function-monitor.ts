@@ -52,8 +52,7 @@ export class FunctionMonitor {
 
   onFailed(error: unknown): void {
     this.counts.failed++
-    const stack = isError(error) ? error.stack : undefined
-    this.warn('failed', `has failed: ${typeof stack === 'string' ? stack : stringOfThrown(error)}`, error)
+    this.warn('failed', `has failed: ${stackOf(error) ?? stringOfThrown(error)}`, error)
   }
 
   onLeadershipLost(): void {
@@ -64,5 +63,14 @@ export class FunctionMonitor {
   warn(cause: MachineWarning['cause'], predicate: string, error?: unknown): void {
     const { kind, name } = this
     this.#parts.warn({ cause, kind, name, text: `the ${kind} ${name} ${predicate}`, error })
+  }
+}
+
+/** A getter of the application's error may throw, which must not stop the node. */
+function stackOf(error: unknown): string | null {
+  try {
+    return isError(error) && typeof error.stack === 'string' ? error.stack : null
+  } catch {
+    return null
   }
 }
