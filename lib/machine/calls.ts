@@ -38,12 +38,21 @@ export function packCall({ kind, name, input }: MachineCall): Uint8Array {
 
 /** The bytes may come from anybody. @throws StrettoError BAD_REQUEST, TOO_LARGE */
 export function unpackCall(bytes: Uint8Array): MachineCall {
+  const { kind, name, readInput } = openCall(bytes)
+  return { kind, name, input: readInput() }
+}
+
+/**
+ * Leaves the input for later, so that its time counts as that of the function. A `Set` or `Map` whose keys have equal
+ * hashes takes seconds to build. Both steps throw as `unpackCall` does.
+ */
+export function openCall(bytes: Uint8Array): Omit<MachineCall, 'input'> & { readonly readInput: () => unknown } {
   checkSize('input', bytes.length, callBytesMax)
   return checkingInput(() => {
     const kind = kindOfCall(bytes)
     const [, name, tree] = kind === null ? [] : (unpack(bytes) as readonly string[])
     if (kind === null || typeof name !== 'string') refuseInput('call a machine of defineMachine with machineClient')
-    return { kind, name, input: valueOfTree(tree, nestingMax.input) }
+    return { kind, name, readInput: () => checkingInput(() => valueOfTree(tree, nestingMax.input)) }
   })
 }
 

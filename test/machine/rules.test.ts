@@ -1,5 +1,6 @@
 // Commands, queries and rows of a defined machine: what a rule sees, and what its mistakes leave behind.
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import fc from 'fast-check'
 import { t } from 'tap'
 import * as v from 'valibot'
@@ -84,6 +85,22 @@ t.test('a timer and an effect are retried although their error cannot be read', 
   leader.advance(1_500)
   t.equal(leader.host.monitors.timer.get('later')!.counts.failed, 2)
   t.equal(leader.host.monitors.effect.get('mail')!.counts.failed, 2)
+})
+
+t.test('a call is suspended if the decoding of its input has deposed the leader', async t => {
+  const leader = leaderWith({ ignore() {} })
+  const input = new Set(['colliding'])
+  // oxlint-disable-next-line typescript/unbound-method -- it is called with its set
+  const { add } = Set.prototype
+  mock.method(Set.prototype, 'add', function (this: Set<unknown>, item: unknown) {
+    if (item === 'colliding') leader.now += 5_000
+    return add.call(this, item)
+  })
+  t.teardown(() => mock.restoreAll())
+  leader.submit('ignore', input)
+  leader.failOver()
+  t.throws(() => leader.call('ignore', input), { reason: 'rule-suspended' })
+  t.equal(leader.now, 5_000, 'the input is not decoded again')
 })
 
 t.test('one key gives one object, and only its last write is logged', async t => {
