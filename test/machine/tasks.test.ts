@@ -15,6 +15,7 @@ function setUp(seed = 1) {
   const failing = new Set<string>()
   const act = (key: string): void => {
     if (key.startsWith('slow')) leader.now += 5_000
+    if (key === 'cold') leader.now += 30
     if (failing.has(key)) throw new Error('it fails')
   }
   const machine = defineMachine({
@@ -254,6 +255,17 @@ t.test('a backlog of slow timers or effects deposes few leaders', async t => {
     const runs = ran.length + sent.length
     t.ok(runs > 3 && runs < 15, `${runs} runs in an hour`)
   }
+})
+
+t.test('overdue timers precede the commands of a new leader, although the first runs cold code', async t => {
+  const { leader, ran } = setUp()
+  leader.call('after', ['cold', 1])
+  leader.call('after', ['next', 2])
+  leader.now += minute
+  leader.failOver()
+  do leader.advance(0)
+  while (leader.executor.holdsCommands)
+  t.equal(ran.length, 2)
 })
 
 t.test('a node suspends the call that has deposed it, and after a second input the command', async t => {

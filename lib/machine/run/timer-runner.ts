@@ -164,7 +164,9 @@ export class TimerRunner implements TaskRunner {
     } finally {
       const durationMs = monitor.onReturned(begunAt, keyBytes(timer.key))
       monitor.durations.observe(durationMs)
-      if (durationMs > briefRunMs) queue.restsUntil = Math.max(queue.restsUntil, env.now() + durationMs)
+      // A rest would end the head start, although further timers of this name are overdue.
+      if (durationMs > briefRunMs && !this.holdsCommands)
+        queue.restsUntil = Math.max(queue.restsUntil, env.now() + durationMs)
     }
     return true
   }
