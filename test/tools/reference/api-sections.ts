@@ -53,7 +53,7 @@ export class ApiSections {
       codeBlock('ts', signatures.map(each => signatureText(title, each, checker)).join('\n')),
       [description, ...typeNameNote(symbol, signatures[0]!)].join(' '),
       list('', this.#parameterItems(heading, signatures, comment.parameters)),
-      this.#options(heading, signatures.at(-1)!, comment.parameters),
+      this.#options(heading, signatures[0]!, comment.parameters),
       this.#result(heading, signatures[0]!),
       errors === '' ? '' : `**Errors:** ${errors}`,
       ...comment.examples.map(example => codeBlock('ts', example)),
