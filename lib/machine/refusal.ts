@@ -5,7 +5,7 @@ import { isError } from '../base/errors.ts'
  * The error of a call that the machine has refused with `refuse`. The command has changed nothing.
  *
  * @example
- * if (error instanceof Refusal) console.log(error.code, error.data)
+ * const httpStatusOf = (error: unknown) => (error instanceof Refusal ? 409 : 500)
  */
 export class Refusal<Code extends string = string, Data = unknown> extends Error {
   override readonly name = 'Refusal'

@@ -105,7 +105,7 @@ export function compareHashes({ comparedIndex, voters, votes }: HashRecord): Sta
  * Adds the likely cause to the text about a difference that recurs or affects several nodes, which faulty hardware does
  * not explain. If only the leader runs the rules, they cannot be that cause.
  */
-export function withLikelyCause(text: string, machine: Pick<StateMachine, 'createExecutor'>): string {
+export function withLikelyCause(text: string, machine: StateMachine): string {
   if (machine.createExecutor !== undefined) return text
   return `${text}: the likely cause is a rule that was changed without a check of the machine version, or one that is not deterministic`
 }

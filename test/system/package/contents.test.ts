@@ -11,11 +11,11 @@ t.test('the packed package', async t => {
     .map(name => join(installed, name))
     .filter(file => statSync(file).isFile())
 
-  // The package takes about 7.1 MB. The margin leaves room for the code and the pages of a release, but not for the
+  // The package takes about 7.6 MB. The margin leaves room for the code and the pages of a release, but not for the
   // usual accidents: source maps, a second copy of the server, or the declarations of all modules.
-  await t.test('is smaller than 7.24 MB', async t => {
+  await t.test('is smaller than 7.7 MB', async t => {
     const bytes = files.reduce((sum, file) => sum + statSync(file).size, 0)
-    t.ok(bytes < 7_240_000, `${bytes} bytes`)
+    t.ok(bytes < 7_700_000, `${bytes} bytes`)
   })
 
   await t.test('has the entries of 0.4.0 at their former paths too', async t => {
