@@ -1,7 +1,7 @@
 // A defined machine through split requests, repairs, clock jumps, an unusable backup and a deploy.
 import { t } from 'tap'
 import type { DefinedMachine } from '../../../lib/machine/run/defined-machine.ts'
-import { refusal } from '../../../lib/node/write-result.ts'
+import { refusedWrite } from '../../../lib/node/write-result.ts'
 import { firstDate } from '../../../lib/sim/defined/recorder.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { DefinedScenario } from '../../helpers/sim/defined-scenario.ts'
@@ -100,7 +100,7 @@ t.test('timers and effects wait while the backup gate refuses writes', async t =
   const { call, query } = scene.connect()
   await scene.end(call.claim('retry'))
   await scene.end(call.remind({ name: 'timer', ms: 500 }))
-  gate.writeRefusal = () => refusal('UNAVAILABLE', 'not-applied', 'the bucket does not answer')
+  gate.writeRefusal = () => refusedWrite('UNAVAILABLE', 'not-applied', 'the bucket does not answer')
   await scene.pass(3_000)
   t.strictSame(attempts, ['retry'])
   t.ok(await scene.end(query.due('timer')), 'the timer is still set')
