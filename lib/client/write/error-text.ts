@@ -53,7 +53,7 @@ function reasonText(code: ErrorCode, { revision, answer }: CommandFailure, comma
     case 'FUTURE_REVISION':
       return `revision ${String(fields[1])} does not exist yet; the current one is ${revision}`
     case 'TIMED_OUT':
-      return 'its `notAfter` had passed, or `resolve` had cancelled it'
+      return 'its timeout or its `notAfter` had passed, or `resolve` had cancelled it'
     case 'BAD_REQUEST':
       return badRequestText(fields)
     default:

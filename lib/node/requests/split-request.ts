@@ -12,7 +12,7 @@ const partlyAnswered = refusedWrite('UNAVAILABLE', 'unknown', 'only a part of th
 
 /** Makes the records of one request, and joins their results. */
 export class SplitRequest {
-  readonly request: QueuedRequest
+  request: QueuedRequest
   readonly commands: readonly Uint8Array[]
   /** The number of commands that have a record. */
   position = 0
@@ -43,6 +43,13 @@ export class SplitRequest {
     this.position += outcomes.length
     const isWhole = outcomes.length === this.commands.length
     return { ...request, proposal, done: isWhole ? request.done : result => this.#onResult(result) }
+  }
+
+  /** Gives all further records a `notAfter` that has passed, so that their session cancels the commands. */
+  cancel(): void {
+    const proposal = new Uint8Array(this.request.proposal)
+    writeU64(proposal, commandOffset.notAfter, 1)
+    this.request = { ...this.request, proposal }
   }
 
   /** Refuses the remaining commands. Earlier ones may be applied, and the session then answers their retry. */
