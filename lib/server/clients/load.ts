@@ -24,6 +24,11 @@ const queryByteCost = 16
 /** A scan is charged for one page while it waits for its read index. */
 const scanCost = 65_536
 /**
+ * The usual lower bound of the windows assumes that a call takes microseconds. Rules can take a thousand times as long,
+ * and that many of them would all time out while they wait at the leader.
+ */
+const ruleWindowsCostMin = 8 * callCost
+/**
  * The interval of keep-alive messages while a large request arrives. A client leaves after 3 s of silence, and its own
  * pings are queued behind that request.
  */
@@ -41,6 +46,8 @@ interface NodeLoadParts {
   readonly limits: Pick<ClientServiceLimits, 'windowMs' | 'windowsCostMin'>
   /** False while requests wait for a leader. Then no connection is held. */
   readonly hasLeader: () => boolean
+  /** True if the leader runs a function of the application for each command. */
+  readonly runsRules?: () => boolean
 }
 
 /** The load of all client connections of a node, from which each one's window is derived. */
@@ -79,7 +86,8 @@ export class NodeLoad {
 
   get #all(): number {
     const { windowMs, windowsCostMin } = this.parts.limits
-    return Math.max(windowsCostMin, (this.#answeredPerSpan * windowMs) / spanMs)
+    const least = this.parts.runsRules?.() === true ? ruleWindowsCostMin : windowsCostMin
+    return Math.max(least, (this.#answeredPerSpan * windowMs) / spanMs)
   }
 
   update(now: number): void {
