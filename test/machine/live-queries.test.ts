@@ -52,7 +52,7 @@ t.test('each subscriber has the current answer, and gets no answer twice in a ro
     const ranges: RowSelection<number>[] = []
     for (const step of all) {
       if (Array.isArray(step)) for (const write of step) leader.call('put', write)
-      else watch(ranges[ranges.push(step) - 1])
+      else watch(ranges[ranges.push(step) - 1]!)
       leader.advance(10)
       for (const [at, seen] of answers.entries()) {
         assert.deepEqual(seen.at(-1), leader.query('joined', ranges[at]))
