@@ -99,7 +99,7 @@ t.test('a call is suspended if the decoding of its input has deposed the leader'
   t.teardown(() => mock.restoreAll())
   leader.submit('ignore', input)
   leader.failOver()
-  t.throws(() => leader.call('ignore', input), { code: 'BAD_REQUEST', reason: 'rule-suspended' })
+  t.throws(() => leader.call('ignore', input), { code: 'OVERLOADED', reason: 'rule-suspended' })
   t.equal(leader.now, 5_000, 'the input is not decoded again')
 })
 

@@ -20,6 +20,7 @@ export const strongFiles: readonly string[] = Object.entries({
   export: 'round-trip',
   machine: 'formats live-queries rules tasks',
   network: 'peers ws-net',
+  'network/dns': 'host-resolver',
   'network/tls': 'client',
   node: 'interleavings proposals replicator',
   offline: 'backup',
