@@ -148,6 +148,8 @@ t.test('a node with an older program stores the log and votes, but does not appl
     for (const node of [leader, other]) node.start()
     await harness.restart(old, 2)
     await harness.level()
+    const { commit } = cluster.leader!.node!.raft.status
+    await harness.until('it has applied what was committed before its start', () => old.node!.applied >= commit)
     t.equal(old.replicated!.unsupportedVersion, null)
     t.match(readiness(old), { ready: true, reasons: [] })
     t.equal(harness.lines.length, 1)
