@@ -12,11 +12,10 @@ const directory = mkdtempSync(join(tmpdir(), 'stretto-package-'))
 const run = (command, args, cwd) => execFileSync(command, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
 
 try {
-  // Without scripts: they would build dist/ again, which other tests use meanwhile.
-  run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', directory], process.cwd())
+  const tarball = run('node', ['test/helpers/package/pack.mjs'], process.cwd())
   const { version } = JSON.parse(run('node', ['-p', 'JSON.stringify(require("./package.json"))'], process.cwd()))
   writeFileSync(join(directory, 'package.json'), JSON.stringify({ name: 'stranger', private: true, type: 'module' }))
-  run('npm', ['install', '--silent', '--no-audit', '--no-fund', `stretto-${version}.tgz`], directory)
+  run('npm', ['install', '--silent', '--no-audit', '--no-fund', tarball], directory)
   const printed = run('npx', ['stretto', '--version'], directory).trim()
   if (printed !== version) throw new Error(`stretto --version says ${printed}, the package ${version}`)
   writeFileSync(

@@ -12,8 +12,7 @@ export class UserDirectory {
   /** @param packages such as `next@16` */
   constructor(...packages) {
     process.on('exit', () => rmSync(this.path, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 }))
-    const packed = this.run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', this.path], process.cwd())
-    this.tarball = join(this.path, JSON.parse(packed)[0].filename)
+    this.tarball = this.run(process.execPath, ['test/helpers/package/pack.mjs'], process.cwd())
     this.write('package.json', '{ "private": true }')
     this.run('npm', ['install', '--no-audit', '--no-fund', this.tarball, ...packages])
   }

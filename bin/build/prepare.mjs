@@ -3,7 +3,7 @@ import { execSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 
 // An installation without the development dependencies cannot build.
-const hasTools = existsSync('node_modules/esbuild')
+const hasTools = existsSync('node_modules/rolldown')
 // For a dependency from Git, npm first installs the tools with this variable, and then runs the script again.
 const isRepeatedLater = Boolean(process.env['_PACOTE_NO_PREPARE_'])
 // `npx stretto` links the clone, which runs this script before each command.

@@ -16,30 +16,15 @@ interface Manifest {
   readonly exports: Readonly<Record<string, unknown>>
 }
 
-let packed: Promise<string> | undefined
-
-/** The tarball that `npm pack` makes, once for all tests of a process. */
-async function pack(): Promise<string> {
-  const directory = mkdtempSync(join(tmpdir(), 'stretto-packed-'))
-  process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
-  // Without scripts: the tests run with the package as it is built.
-  const args = ['pack', '--ignore-scripts', '--json', '--pack-destination', directory]
-  const { stdout } = await execute('npm', args, {
-    cwd: root,
-    maxBuffer: 16_777_216,
-    shell: process.platform === 'win32'
-  })
-  const [{ filename }] = JSON.parse(stdout) as [{ readonly filename: string }]
-  return join(directory, filename)
-}
-
 export class FreshProject {
   readonly directory: string
   readonly manifest: Manifest
+  readonly tarball: string
 
-  private constructor(directory: string, manifest: Manifest) {
+  private constructor(directory: string, manifest: Manifest, tarball: string) {
     this.directory = directory
     this.manifest = manifest
+    this.tarball = tarball
   }
 
   /** Installs the package from a tarball, and `others` beside it, without the registry. */
@@ -50,7 +35,7 @@ export class FreshProject {
     writeFileSync(join(directory, 'package.json'), '{ "private": true }')
     const installed = join(directory, 'node_modules/stretto')
     mkdirSync(installed, { recursive: true })
-    const tarball = await (packed ??= pack())
+    const { stdout: tarball } = await execute(process.execPath, ['test/helpers/package/pack.mjs'], { cwd: root })
     await execute('tar', ['-xf', tarball, '--strip-components=1', '-C', 'node_modules/stretto'], { cwd: directory })
     const manifest = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as Manifest
     for (const name of new Set([...Object.keys(manifest.dependencies), ...others])) {
@@ -58,7 +43,7 @@ export class FreshProject {
       mkdirSync(dirname(link), { recursive: true })
       symlinkSync(join(root, 'node_modules', name), link, 'junction')
     }
-    return new FreshProject(directory, manifest)
+    return new FreshProject(directory, manifest, tarball)
   }
 
   /** What `import` and `require` accept, such as `stretto/client`. */

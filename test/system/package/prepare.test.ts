@@ -17,7 +17,7 @@ for (const [command, isBuilt, builds] of [
       const cwd = t.testdir({
         'package.json': JSON.stringify({ scripts: { build: 'touch built' } }),
         bin: { build: { 'prepare.mjs': readFileSync(new URL('../../../bin/build/prepare.mjs', import.meta.url)) } },
-        node_modules: { esbuild: {} },
+        node_modules: { rolldown: {} },
         ...(isBuilt && { dist: { bin: { 'stretto.js': '' } } })
       })
       execSync(prepare, {
