@@ -122,6 +122,14 @@ t.test('an overload ends without a refusal for a tenth of the timeout, and for f
   t.strictSame([survives(100, 10), survives(110, 11), survives(400, 4), survives(500, 5)], [true, false, true, false])
 })
 
+t.test('the calls that a pause lets in do not end an overload', async t => {
+  const line = play()
+  line.now += 600
+  t.notOk(line.backlog.refuses(line.limit()))
+  line.backlog.leave(line.join(1)[0]!, 'served')
+  t.ok(line.backlog.isOverloaded)
+})
+
 t.test('three aborted turns reveal the timeout of signals, until a call has clearly outlived it', async t => {
   const line = new Line()
   const guesses = [1, 2, 3].map(() => {

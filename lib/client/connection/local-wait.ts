@@ -41,3 +41,10 @@ export class LocalWait extends CallRequest {
     return this.#options.late?.() ?? super.timeoutError()
   }
 }
+
+/** Resolves with undefined at its deadline. */
+export class Delay extends LocalWait {
+  override expire(): void {
+    this.wake()
+  }
+}

@@ -95,6 +95,14 @@ t.test('a hot key refuses `update` before its function runs, and no other key, r
   )
 })
 
+t.test('most calls that expire in a crowd share one error, which names their key', async t => {
+  const crowd = await slowCrowd(40)
+  const visits = await crowd.visitors(4, timeout / 2, () => places['pipelined updates']!.call(crowd, crowd.db(0)))
+  const expiries = failures(visits).filter(error => !isRefusal(error))
+  t.ok(new Set(expiries).size < expiries.length / 2, `${new Set(expiries).size} errors for ${expiries.length} calls`)
+  t.match(expiries[expiries.length >> 1], { code: 'TIMED_OUT', fate: 'not-applied', message: /compete for .likes/ })
+})
+
 t.test('the schedule holds only the first calls of a key, however many wait', async t => {
   const crowd = await Crowd.start()
   const db = crowd.db(0)
