@@ -1,3 +1,3 @@
-// The public door: the client of a key-value cluster, and the errors that every part of stretto speaks.
+// The main entry point of the package: the client of a key-value cluster, and the error codes.
 export { errorCodes } from './base/errors.ts'
 export * from './client/client.ts'

@@ -1,7 +1,7 @@
-// Compares what the clients of a defined machine are told with the committed history.
+// Checks the result of each call of a defined machine against the committed history.
 //
-// The log gives the order, so linearizability needs no search: a call must take effect at or after the highest revision
-// that any client had seen when the call began.
+// The log already orders the calls, so the check of linearizability does not search for an order. It records the
+// highest revision that any client has seen when a call begins. The call must take effect at that revision or later.
 import { equalBytes } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { Proposed } from '../../client/machine-client.ts'
