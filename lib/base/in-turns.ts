@@ -16,15 +16,11 @@ export interface Pace {
 
 const steady: Pace = { turnMs: 4 }
 
-/**
- * Calls `step` until it returns false or throws a StrettoError. The first turn runs synchronously, and so may `done`.
- */
-export function inTurns(
-  env: Omit<Env, 'random'>,
-  step: () => boolean,
-  done: (error: StrettoError | null) => void,
-  pace = steady
-): void {
+/** An `EagerDone` that gets the error that a step has thrown. */
+type TurnsDone = (error: StrettoError | null) => void
+
+/** Calls `step` until it returns false or throws a StrettoError. The first turn runs synchronously. */
+export function inTurns(env: Omit<Env, 'random'>, step: () => boolean, done: TurnsDone, pace = steady): void {
   const { turnMs, stepsPerLook = 1 } = pace
   const end = env.now() + turnMs
   let goesOn = true
@@ -98,7 +94,7 @@ export class SharedTurn {
   }
 
   /** Works like `inTurns`. A step should ask whether its caller still waits. */
-  run(step: () => boolean, done: (error: StrettoError | null) => void, stepsPerLook = 1): void {
+  run(step: () => boolean, done: TurnsDone, stepsPerLook = 1): void {
     inTurns(this.#env, step, done, { turnMs: sliceMs, stepsPerLook })
   }
 }

@@ -1,5 +1,5 @@
 // A snapshot of a state on its way to another node or into a file: a stream of bytes with its own checksum.
-import type { Done } from '../base/env.ts'
+import type { Done, EagerDone } from '../base/env.ts'
 import type { Block, LogId } from '../raft/types.ts'
 
 /** A snapshot as a stream of bytes: every read returns the same bytes. */
@@ -20,9 +20,9 @@ export interface SnapshotSource {
   read(offset: number, bytesMax: number, done: Done<Uint8Array>): void
   /**
    * For a machine that reads the log: returns what the receiver needs beside the state to use the last blocks. Without
-   * this call, the receiver of such a machine's snapshot gets no blocks. May call `done` inside the call.
+   * this call, the receiver of such a machine's snapshot gets no blocks.
    */
-  history?(request: RecentHistoryRequest, done: Done<RecentHistory>): void
+  history?(request: RecentHistoryRequest, done: EagerDone<RecentHistory>): void
   /** Releases the snapshot. A pending read fails. */
   close(): void
 }

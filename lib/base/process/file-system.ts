@@ -2,7 +2,7 @@
 // call, so the code that decides what to sync and when lies above it, and runs in the simulator too.
 import fs from 'node:fs'
 
-/** Unlike a `Done`, it may be called synchronously: the simulator does that for a call that takes no virtual time. */
+/** An `EagerDone` with a system error. Only the simulator calls it synchronously, if a call takes no virtual time. */
 export type SystemCallback<T = void> = (error: NodeJS.ErrnoException | null, result: T) => void
 
 export interface FileSystem {

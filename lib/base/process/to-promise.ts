@@ -1,8 +1,8 @@
 // Converts calls with a callback to promises.
-import type { Done } from '../env.ts'
+import type { EagerDone } from '../env.ts'
 
-/** The result of a call that takes a `Done`. */
-export function toPromise<T = void>(call: (done: Done<T>) => void): Promise<T> {
+/** The result of a call that takes a `Done` or an `EagerDone`. */
+export function toPromise<T = void>(call: (done: EagerDone<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     call((error, result) => (error === null ? resolve(result) : reject(error)))
   })

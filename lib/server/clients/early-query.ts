@@ -2,7 +2,7 @@
 //
 // The answer is used only if the state had applied the read index when the query began. It then has every write that
 // was acknowledged before the read, exactly as a later answer would. Otherwise the query runs again.
-import type { Done } from '../../base/env.ts'
+import type { Done, EagerDone } from '../../base/env.ts'
 import type { Index } from '../../raft/types.ts'
 
 /** Answers one query from the current state. The query may end early once `isOutdated` returns true. */
@@ -29,8 +29,8 @@ export class EarlyQuery {
     )
   }
 
-  /** Call it once, when the state has applied `readIndex`. It may call `done` synchronously. */
-  answer(readIndex: Index, done: Done<Uint8Array>): void {
+  /** Call it once, when the state has applied `readIndex`. */
+  answer(readIndex: Index, done: EagerDone<Uint8Array>): void {
     this.#isOutdated = readIndex > this.#applied
     if (this.#isOutdated) this.#run(done)
     else if (this.#outcome === null) this.#onOutcome = done

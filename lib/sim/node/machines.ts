@@ -1,5 +1,5 @@
 // The state machines of simulated nodes: the key-value machine on a simulated disk, or a user's own.
-import type { Done, Env } from '../../base/env.ts'
+import type { EagerDone, Env } from '../../base/env.ts'
 import type { NodeId } from '../../raft/types.ts'
 import type { StateFile } from '../../state/application/state-file.ts'
 import type { AuthTable } from '../../state/kv/auth/auth-table.ts'
@@ -25,8 +25,8 @@ export interface SimMachine {
   readonly revision: () => number
   /** Lowest revision that can still be read. */
   readonly compactedRevision?: () => number
-  /** The revision to compact at under this retention policy. May call back synchronously. */
-  readonly revisionToCompactAt?: (policy: RetentionPolicy, done: Done<number>) => void
+  /** The revision to compact at under this retention policy. */
+  readonly revisionToCompactAt?: (policy: RetentionPolicy, done: EagerDone<number>) => void
   readonly users?: () => AuthTable
   /** A command whose result differs between two nodes, with both results; null if none is known. */
   readonly difference?: () => string | null

@@ -1,5 +1,5 @@
 // What all machines with an application's rows share: the state in sorted tables, its flushes, snapshots and repair.
-import type { Done, Env } from '../../base/env.ts'
+import type { Done, EagerDone, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { MachineMark } from '../../base/machine-mark.ts'
 import type { LogId } from '../../raft/types.ts'
@@ -71,7 +71,7 @@ export abstract class TableState implements StateMachine {
     return this.#store.corruption ?? this.table.corruption
   }
 
-  repair(done: Done): void {
+  repair(done: EagerDone): void {
     const { corruption } = this.table
     this.table.corruption = null
     repairRows(this.#store, this.#env, error => {
@@ -161,7 +161,7 @@ function* addRows(changed: ChangedRows, batch: RowBatch): Generator<undefined, v
 /**
  * Reads the whole state, and rewrites the blocks of which only the second copy is intact. Other corruption is CORRUPT.
  */
-function repairRows(store: RowStore, env: Pick<Env, 'after'>, done: Done): void {
+function repairRows(store: RowStore, env: Pick<Env, 'after'>, done: EagerDone): void {
   const repairFrom = (row: Buffer | null): void => {
     if (row === null) return done(null)
     checkTwice(store, env, row, (error, { ranges: [corrupt], copied, next }) => {

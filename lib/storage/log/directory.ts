@@ -1,7 +1,7 @@
 // Creates, renames and removes the directories of a data directory, durably.
 import { mkdir } from 'node:fs'
 import { join } from 'node:path'
-import { type Done, failCallback } from '../../base/env.ts'
+import { type Done, type EagerDone, failCallback } from '../../base/env.ts'
 import { type FileSystem, realFileSystem } from '../../base/process/file-system.ts'
 import { canSyncDirectories, syncDirectory } from '../../base/process/sync-directory.ts'
 
@@ -66,7 +66,7 @@ export function makeDirectory(path: string, done: Done): void {
   })
 }
 
-function syncUpwards(path: string, last: string, done: Done): void {
+function syncUpwards(path: string, last: string, done: EagerDone): void {
   syncDirectory(path, error => {
     if (error || path === last) return done(error)
     syncUpwards(join(path, '..'), last, done)

@@ -4,7 +4,7 @@
 // A flush writes a frozen memtable and the sidecar in one atomic batch, so that a crash leaves exactly the state of the
 // last flush. The batch is built over several turns, in which further commands change the next memtable.
 import { assert } from '../../base/assert.ts'
-import type { Done, Env } from '../../base/env.ts'
+import type { Done, EagerDone, Env } from '../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { inTurns } from '../../base/in-turns.ts'
 import { machineMismatch } from '../../base/machine-mark.ts'
@@ -34,7 +34,7 @@ const offlinePace = { turnMs: 4, stepsPerLook: 16 } as const
 const restedMsMax = 50
 
 /** What has to happen before further rows are added: calls `goOn` when it has. */
-export type FlushPause = (goOn: Done) => void
+export type FlushPause = (goOn: EagerDone) => void
 
 /** The rows of a frozen memtable, and the header that is written with them. */
 export interface MemtableRows {

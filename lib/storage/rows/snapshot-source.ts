@@ -7,7 +7,7 @@
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
-import type { Done, Env } from '../../base/env.ts'
+import type { Done, EagerDone, Env } from '../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { inTurns, type Pace } from '../../base/in-turns.ts'
 import type { LogId } from '../../raft/types.ts'
@@ -55,9 +55,8 @@ interface SnapshotMeasurements {
 
 /**
  * Takes a snapshot of the state in the view, which it closes; null if nothing has been flushed yet.
- * May call `done` inside the call.
  */
-export function takeSnapshot(view: TreeView, parts: SnapshotParts, done: Done<RowSnapshotSource | null>): void {
+export function takeSnapshot(view: TreeView, parts: SnapshotParts, done: EagerDone<RowSnapshotSource | null>): void {
   const fail = (error: Error | null): void => {
     view.close()
     done(error, null)

@@ -2,7 +2,7 @@
 // where a command alone does not determine its change, and takes the metadata from the history rows.
 import { assert } from '../../../base/assert.ts'
 import { isBytes, readU16 } from '../../../base/bytes.ts'
-import type { Done, Env } from '../../../base/env.ts'
+import type { Done, EagerDone, Env } from '../../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../../base/errors.ts'
 import type { SharedTurn } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
@@ -85,7 +85,7 @@ export class ChangeScan implements ChangeCursor {
     return this.#revision >= this.#query.upTo
   }
 
-  #advance(bytesMax: number, done: Done<ChangesPage>): void {
+  #advance(bytesMax: number, done: EagerDone<ChangesPage>): void {
     const fault = this.#fault ?? this.#compactedError()
     if (fault !== null) return done(fault, nothing)
     const go = (error: Error | null): void => (error === null ? this.#advance(bytesMax, done) : done(error, nothing))
@@ -120,7 +120,7 @@ export class ChangeScan implements ChangeCursor {
     return null
   }
 
-  #readOn(done: Done): void {
+  #readOn(done: EagerDone): void {
     const { records, store } = this.#parts
     const { onlyKey = null } = this.#query
     if (onlyKey !== null) {
@@ -154,13 +154,13 @@ export class ChangeScan implements ChangeCursor {
   /**
    * The log has been compacted beyond the next record. A later flush may hold the state at the last returned revision.
    */
-  #restart(done: Done): void {
+  #restart(done: EagerDone): void {
     this.#next = 0
     this.#found = []
     done(this.#compactedError())
   }
 
-  #scanBlocks(blocks: readonly Block[], done: Done): void {
+  #scanBlocks(blocks: readonly Block[], done: EagerDone): void {
     const steps = this.#scanSteps(blocks)
     this.#parts.readTurn.run(() => this.#fault === null && steps.next().done !== true, done)
   }
@@ -223,12 +223,12 @@ export class ChangeScan implements ChangeCursor {
     }
   }
 
-  #returnPage(bytesMax: number, done: Done<ChangesPage>): void {
+  #returnPage(bytesMax: number, done: EagerDone<ChangesPage>): void {
     this.#returnChanges(takeRevisions(this.#found, bytesMax), this.#query.previous ? 'wanted' : 'unwanted', done)
   }
 
   /** Returns whole revisions, with the metadata of their versions from the history. */
-  #returnChanges(changes: readonly LoggedChange[], previous: Previous, done: Done<ChangesPage>): void {
+  #returnChanges(changes: readonly LoggedChange[], previous: Previous, done: EagerDone<ChangesPage>): void {
     const rest = this.#found.length - changes.length
     // The scan begins before the first requested revision, which an empty page may not have reached.
     const searched = Math.max(this.#returned, Math.min(this.#revision, this.#query.upTo))

@@ -5,7 +5,7 @@
 // in two steps, the next flush makes the new compaction revision durable, and the rows below it are deleted. Nothing
 // waits for this, and an interrupted compaction is repeated after a restart.
 import { isCorruption, isDataLoss } from '../../../base/data-loss.ts'
-import type { Done, Env } from '../../../base/env.ts'
+import type { Done, EagerDone, Env } from '../../../base/env.ts'
 import { asStrettoError } from '../../../base/errors.ts'
 import type { Index } from '../../../raft/types.ts'
 import { RowBatch } from '../../../storage/lsm/batch.ts'
@@ -144,7 +144,7 @@ export class HistoryCompaction {
    * A flush that runs now does not preserve the values that it replaces, so the rows are read after it. Later flushes
    * know the upcoming log base, and preserve these values themselves.
    */
-  prepareLogCompaction(base: Index, isForced: boolean, done: Done): void {
+  prepareLogCompaction(base: Index, isForced: boolean, done: EagerDone): void {
     this.#raiseUpcomingLogBase(base)
     const isRetry = this.#hasFailed
     // What the disk refuses to read may be read in the next attempt.
@@ -157,7 +157,7 @@ export class HistoryCompaction {
       this.#updateCompactedRevision(base, flushes)
       // A user who has asked for the compaction has also chosen how much history to keep.
       const laterRevision = isForced ? this.#latestHistoryStart(flushes) : 0
-      const shortenHistory = (shortened: Done): void => this.#dropDurablyBefore(laterRevision, shortened)
+      const shortenHistory = (shortened: EagerDone): void => this.#dropDurablyBefore(laterRevision, shortened)
       preserveBeforeLogCompaction({ ...parts, laterRevision, shortenHistory }, this.#revision, base, prepared)
     }
     this.#look(parts, base, found, prepared)
@@ -179,7 +179,7 @@ export class HistoryCompaction {
    * Refuses reads below the last flush, even after a crash.
    * It waits for a running flush, so as not to overwrite its header.
    */
-  dropHistory(done: Done): void {
+  dropHistory(done: EagerDone): void {
     const reason = this.#state.ended()
     if (reason !== null) return done(reason)
     if (this.#state.isFlushing) return this.#state.afterFlush(() => this.dropHistory(done))
@@ -187,7 +187,7 @@ export class HistoryCompaction {
   }
 
   /** Under load, one flush follows on the other. The second of them then writes the revision with its own header. */
-  #dropDurablyBefore(revision: number, done: Done): void {
+  #dropDurablyBefore(revision: number, done: EagerDone): void {
     const reason = this.#state.ended()
     if (reason !== null) return done(reason)
     this.dropBefore(revision)
@@ -268,7 +268,7 @@ export class HistoryCompaction {
   }
 
   /** Finds the flushes around the base. */
-  #look(parts: RowSweepParts, base: Index, found: (found: FlushesAroundBase) => void, failed: Done): void {
+  #look(parts: RowSweepParts, base: Index, found: (found: FlushesAroundBase) => void, failed: EagerDone): void {
     let below = 0
     let above = 0
     let count = 0

@@ -6,7 +6,7 @@
 // needs them. `isShorteningWorthwhile` decides when that part is given up instead.
 import { isBytes } from '../../../base/bytes.ts'
 import { isCorruption } from '../../../base/data-loss.ts'
-import type { Done } from '../../../base/env.ts'
+import type { EagerDone } from '../../../base/env.ts'
 import { asStrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
@@ -38,7 +38,7 @@ interface PreserveParts extends RowSweepParts {
   /** The history may be shortened so that it begins at this revision; 0 if it must be kept. */
   readonly laterRevision: number
   /** Makes `laterRevision` the compaction revision, durably. */
-  readonly shortenHistory: (done: Done) => void
+  readonly shortenHistory: (done: EagerDone) => void
 }
 
 /** A history row, and the version in it whose value has to be preserved. */
@@ -60,7 +60,12 @@ function isShorteningWorthwhile(copies: number, saved: number, valueBytes: numbe
  * it may be read later. Values that are corrupt, or still cannot be read in a retry, are skipped: later reads
  * report them as compacted.
  */
-export function preserveBeforeLogCompaction(parts: PreserveParts, revision: number, base: Index, done: Done): void {
+export function preserveBeforeLogCompaction(
+  parts: PreserveParts,
+  revision: number,
+  base: Index,
+  done: EagerDone
+): void {
   new ValuePreserver(parts, revision, base, done).run(historyRange)
 }
 
@@ -68,9 +73,9 @@ class ValuePreserver {
   readonly #parts: PreserveParts
   #revision: number
   readonly #base: Index
-  readonly #done: Done
+  readonly #done: EagerDone
 
-  constructor(parts: PreserveParts, revision: number, base: Index, done: Done) {
+  constructor(parts: PreserveParts, revision: number, base: Index, done: EagerDone) {
     this.#parts = parts
     this.#revision = revision
     this.#base = base

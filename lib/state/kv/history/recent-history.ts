@@ -3,7 +3,7 @@
 //
 // The work depends on the blocks alone, not on the length of the history: the records name the keys that have changed,
 // and only the rows of those keys are read.
-import type { Done, Env } from '../../../base/env.ts'
+import type { EagerDone, Env } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
@@ -52,7 +52,7 @@ export function collectRecentHistory(
   parts: RecentHistoryParts,
   revision: number,
   request: RecentHistoryRequest,
-  done: Done<RecentHistory>
+  done: EagerDone<RecentHistory>
 ): void {
   new HistoryCollector(parts, revision, request).run((error, history) => {
     const { blocks } = request
@@ -86,7 +86,7 @@ class HistoryCollector {
     this.#first = request.blocks.length
   }
 
-  run(done: Done<RecentHistory>): void {
+  run(done: EagerDone<RecentHistory>): void {
     const steps = this.#steps()
     const step = (): boolean => steps.next().done !== true
     inTurns(this.#parts.env, step, error => {
@@ -151,7 +151,7 @@ class HistoryCollector {
   }
 
   /** A value that this node has lost stays lost: reading it fails with COMPACTED there as it does here. */
-  #loadValues(done: Done): void {
+  #loadValues(done: EagerDone): void {
     const complete = (version: Version, gone: boolean): boolean => {
       const { rowKey, fields } = this.#incomplete.get(version)!
       this.#add(rowKey, writePacked(rowKey, gone ? fields : fields.with(4, version.value)))

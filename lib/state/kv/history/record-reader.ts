@@ -1,6 +1,6 @@
 // Loads the values of past versions from the log, or from recorded effects where the commands do not contain them.
 import { isBytes, readU16 } from '../../../base/bytes.ts'
-import type { Done } from '../../../base/env.ts'
+import type { EagerDone } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import type { SharedTurn } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
@@ -76,7 +76,7 @@ export class RecordReader {
    * Reads blocks from the one that holds `from`; null if the log has compacted it. `done` is never called inside the
    * call.
    */
-  blocks(from: Index, bytesMax: number, done: Done<readonly Block[] | null>): void {
+  blocks(from: Index, bytesMax: number, done: EagerDone<readonly Block[] | null>): void {
     if (this.#log === null)
       done(
         new StrettoError('UNAVAILABLE', 'the history is not available: no log is attached', { fate: 'not-applied' }),
@@ -103,9 +103,9 @@ export class RecordReader {
 
   /**
    * Loads the values of the versions, which are sorted by `byLogPosition`, until `take` returns false. `gone`: the log
-   * has compacted the record. May call `done` inside the call.
+   * has compacted the record.
    */
-  loadValues(versions: readonly Version[], take: (version: Version, gone: boolean) => boolean, done: Done): void {
+  loadValues(versions: readonly Version[], take: (version: Version, gone: boolean) => boolean, done: EagerDone): void {
     let at = 0
     let unread: Index | null = null
     let ahead: readonly Block[] = []
@@ -154,7 +154,7 @@ export class RecordReader {
   }
 
   /** A later block that cannot be read must not fail the read of this one. */
-  #read(index: Index, readsAhead: boolean, done: Done<readonly Block[] | null>): void {
+  #read(index: Index, readsAhead: boolean, done: EagerDone<readonly Block[] | null>): void {
     this.blocks(index, readsAhead ? readAhead.bytes : 0, (error, blocks) => {
       if (error !== null && readsAhead) this.#read(index, false, done)
       else done(error, blocks)

@@ -1,6 +1,6 @@
 // Finds the revision to compact at, by the age and the size of the history.
 import { readU64 } from '../../../base/bytes.ts'
-import type { Done, Env } from '../../../base/env.ts'
+import type { EagerDone, Env } from '../../../base/env.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import { blockHeaderBytes, recordOffset } from '../../../protocol/record.ts'
 import type { Index } from '../../../raft/types.ts'
@@ -29,12 +29,12 @@ interface FlushPoint {
 
 /**
  * Returns the revision of the newest flush that exceeds one of the limits, 0 if there is none: all later changes are
- * kept. May call `done` inside the call.
+ * kept.
  */
 export function findCompactionRevision(
   { store, env, records }: RetentionParts,
   policy: RetentionPolicy,
-  done: Done<number>
+  done: EagerDone<number>
 ): void {
   const { before, bytes } = policy
   const endBySize = (): Index => (bytes === null ? records.base : records.endBefore(bytes))
@@ -53,7 +53,7 @@ export function findCompactionRevision(
   })
 }
 
-function readFlushes(store: RowStore, env: Env, done: Done<readonly FlushPoint[]>): void {
+function readFlushes(store: RowStore, env: Env, done: EagerDone<readonly FlushPoint[]>): void {
   const flushes: FlushPoint[] = []
   const rows = store.rows(allFlushRows)
   const read = (): boolean => {
@@ -69,7 +69,12 @@ function readFlushes(store: RowStore, env: Env, done: Done<readonly FlushPoint[]
 }
 
 /** Binary search: cluster time never decreases along the log. */
-function newestBefore(records: RecordReader, flushes: readonly FlushPoint[], before: number, done: Done<number>): void {
+function newestBefore(
+  records: RecordReader,
+  flushes: readonly FlushPoint[],
+  before: number,
+  done: EagerDone<number>
+): void {
   let low = 0
   let high = flushes.length
   const step = (): void => {

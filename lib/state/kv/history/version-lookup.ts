@@ -4,7 +4,7 @@
 // Writes may continue in the meantime. A past version does not change; a flush only moves it from memory to disk, in
 // one atomic step, and the lookup searches in that order. If compaction is faster, the version or its record is not
 // found: the caller detects that by checking the compaction revision afterwards.
-import type { Done } from '../../../base/env.ts'
+import type { EagerDone } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import type { SharedTurn } from '../../../base/in-turns.ts'
 import { fieldsPerVersion, revisionOfHistory } from '../../../storage/rows/row-format.ts'
@@ -57,9 +57,8 @@ export class VersionLookup {
 
   /**
    * Returns the versions with their values. TOO_LARGE if the values exceed `bytesMax`, COMPACTED if one is compacted.
-   * May call `done` inside the call.
    */
-  find(queries: readonly VersionQuery[], bytesMax: number, done: Done<FoundVersionList>): void {
+  find(queries: readonly VersionQuery[], bytesMax: number, done: EagerDone<FoundVersionList>): void {
     this.findWithoutValues(queries, bytesMax, (error, results) => {
       if (error !== null) return done(error, results)
       const versions = results.filter(version => version !== null)
@@ -68,10 +67,9 @@ export class VersionLookup {
   }
 
   /**
-   * Gives the versions, whose values may have to be loaded (`lacksValue`). TOO_LARGE as in `find`. May call `done`
-   * inside the call.
+   * Gives the versions, whose values may have to be loaded (`lacksValue`). TOO_LARGE as in `find`.
    */
-  findWithoutValues(queries: readonly VersionQuery[], bytesMax: number, done: Done<FoundVersionList>): void {
+  findWithoutValues(queries: readonly VersionQuery[], bytesMax: number, done: EagerDone<FoundVersionList>): void {
     const results: FoundVersionList = queries.map(() => null)
     const onDisk: number[] = []
     const inHistory: number[] = []
@@ -114,8 +112,8 @@ export class VersionLookup {
     return first
   }
 
-  /** Loads the missing values of the versions. May call `done` inside the call. */
-  loadValues(versions: readonly Version[], bytesMax: number, done: Done): void {
+  /** Loads the missing values of the versions. */
+  loadValues(versions: readonly Version[], bytesMax: number, done: EagerDone): void {
     let bytes = 0
     const unloaded: Version[] = []
     for (const version of versions) {
@@ -141,7 +139,7 @@ export class VersionLookup {
     return this.#parts.ended?.() ?? null
   }
 
-  #run(step: () => boolean, done: Done): void {
+  #run(step: () => boolean, done: EagerDone): void {
     this.#parts.readTurn.run(
       () => this.#ended() === null && step(),
       error => done(this.#ended() ?? error)
@@ -149,7 +147,7 @@ export class VersionLookup {
   }
 
   /** Loads values of compacted records: they are in the row of the entry, or preserved in the history row. */
-  #loadPreservedValues(versions: readonly Version[], bytesBefore: number, bytesMax: number, done: Done): void {
+  #loadPreservedValues(versions: readonly Version[], bytesBefore: number, bytesMax: number, done: EagerDone): void {
     if (versions.length === 0) return done(null)
     const queries = versions.map(({ key, modRevision }) => ({ key, revision: modRevision }))
     const results: FoundVersionList = versions.map(() => null)
@@ -168,7 +166,7 @@ export class VersionLookup {
   }
 
   /** Reads the entries of the queries `onDisk`, then the history rows of those that have changed since. */
-  #readDisk({ queries, onDisk, inHistory, results, bytesMax }: DiskReads, done: Done): void {
+  #readDisk({ queries, onDisk, inHistory, results, bytesMax }: DiskReads, done: EagerDone): void {
     let bytes = 0
     const read = (): boolean => {
       const at = onDisk.pop()
@@ -211,7 +209,7 @@ export class VersionLookup {
     queries: readonly VersionQuery[],
     numbers: readonly number[],
     results: FoundVersionList,
-    done: Done
+    done: EagerDone
   ): void {
     // Groups the queries by key, earliest revision first: they often need the same row.
     const sorted = numbers.toSorted((a, b) => order(queries[a]!, queries[b]!))

@@ -7,7 +7,7 @@
 // start needs have copies.
 import { concatBytes } from '../../../base/bytes.ts'
 import { isLostSector } from '../../../base/data-loss.ts'
-import type { Done, Env } from '../../../base/env.ts'
+import type { Done, EagerDone, Env } from '../../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../../base/errors.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import { packScan } from '../../../protocol/kv/queries.ts'
@@ -31,7 +31,7 @@ interface RowRepairParts {
   /** The log begins after this record. */
   readonly logBase: () => Index
   /** Refuses reads below the last flush from now on, also after a crash. */
-  readonly dropHistory: (done: Done) => void
+  readonly dropHistory: (done: EagerDone) => void
 }
 
 /** How long an apply waits for another replica that can help, before the state is replaced. */
@@ -100,7 +100,7 @@ export class RowRepair {
    * It also fails if two checks in a row find nothing although something is unreadable. After UNAVAILABLE, an apply may
    * keep waiting for the next run.
    */
-  run(done: Done): void {
+  run(done: EagerDone): void {
     this.#forgetOldRuns()
     this.#endedAt = Number.POSITIVE_INFINITY
     const wasInVain = !this.#progress
@@ -147,7 +147,7 @@ export class RowRepair {
   }
 
   /** Null: no part is left. A part that an apply waits for comes first. `fault`: that of an earlier part. */
-  #repairFrom(row: Buffer | null, fault: Error | null, done: Done): void {
+  #repairFrom(row: Buffer | null, fault: Error | null, done: EagerDone): void {
     const urgent = this.#blocked?.row ?? null
     if (urgent !== null) {
       this.#repairPart(urgent, (error, { repaired }) => {
@@ -192,7 +192,11 @@ export class RowRepair {
   }
 
   /** Collects what takes the place of the ranges, one after the other. */
-  #replace(ranges: readonly CorruptRange[], found: readonly Replacement[], done: Done<readonly Replacement[]>): void {
+  #replace(
+    ranges: readonly CorruptRange[],
+    found: readonly Replacement[],
+    done: EagerDone<readonly Replacement[]>
+  ): void {
     const range = ranges[found.length]
     if (range === undefined) return done(null, found)
     const { from, to, message, unread = false } = range
@@ -218,7 +222,7 @@ export class RowRepair {
   }
 
   /** Adds the entries of a range as another replica has them at this revision. */
-  #fetch({ from, to, revision }: EntriesAtRevision, batch: RowBatch, done: Done): void {
+  #fetch({ from, to, revision }: EntriesAtRevision, batch: RowBatch, done: EagerDone): void {
     if (this.#replicas === null) return done(new StrettoError('CORRUPT', 'no other replica is known'))
     const request = packScan({ from, to, limit: 0, reverse: false, keysOnly: false, atRevision: revision })
     this.#replicas.ask(request, (error, answer) => {
@@ -250,7 +254,7 @@ function causeOf({ error, row }: BlockedApply): string {
 const lastPage = 1
 
 /** Answers a request of another replica: one page of the scan. */
-export function answerReplica(open: () => Source, { repairPageBytes }: StateLimits, done: Done<Uint8Array>): void {
+export function answerReplica(open: () => Source, { repairPageBytes }: StateLimits, done: EagerDone<Uint8Array>): void {
   let scan: Source
   try {
     scan = open()

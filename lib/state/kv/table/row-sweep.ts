@@ -1,6 +1,6 @@
 // Background sweep over a range of rows: visits a small slice at a time, pauses after each, and deletes the rows that
 // `decide` selects. It skips corrupt rows, so that they do not keep the log from being compacted.
-import type { Done, Env } from '../../../base/env.ts'
+import type { EagerDone, Env } from '../../../base/env.ts'
 import { asStrettoError } from '../../../base/errors.ts'
 import { RowBatch } from '../../../storage/lsm/batch.ts'
 import type { ReadErrorTest } from '../../../storage/lsm/table-cursor.ts'
@@ -24,7 +24,7 @@ export interface RowSweepParts {
 type Decide = (key: Buffer, row: Buffer) => boolean | 'stop'
 
 /** Deletions become durable in their order, with later writes. One that a crash reverts is repeated. */
-export function sweepRows(parts: RowSweepParts, range: RowRange, decide: Decide, done: Done): void {
+export function sweepRows(parts: RowSweepParts, range: RowRange, decide: Decide, done: EagerDone): void {
   const { store, env, whenFree, failed } = parts
   const sweep = (from: Buffer): void => {
     const deleted = new RowBatch()
