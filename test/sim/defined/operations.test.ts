@@ -1,6 +1,7 @@
 // A defined machine through split requests, repairs, clock jumps, an unusable backup and a deploy.
 import { t } from 'tap'
 import type { DefinedMachine } from '../../../lib/machine/run/defined-machine.ts'
+import { BackupGate } from '../../../lib/node/backup/backup-gate.ts'
 import { refusedWrite } from '../../../lib/node/write-result.ts'
 import { firstDate } from '../../../lib/sim/defined/recorder.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
@@ -96,15 +97,17 @@ t.test('timers and effects wait while the backup gate refuses writes', async t =
     if (attempts.push(name) === 1) throw new Error('the server is down')
   }
   const scene = new DefinedScenario(counter, { effects: { mail } })
-  const { gate } = (await scene.elect()).node!.components
+  await scene.elect()
   const { call, query } = scene.connect()
   await scene.end(call.claim('retry'))
   await scene.end(call.remind({ name: 'timer', ms: 500 }))
-  gate.writeRefusal = () => refusedWrite('UNAVAILABLE', 'not-applied', 'the bucket does not answer')
+  const outage = t.capture(BackupGate.prototype, 'writeRefusal', () =>
+    refusedWrite('UNAVAILABLE', 'not-applied', 'the bucket does not answer')
+  )
   await scene.pass(3_000)
   t.strictSame(attempts, ['retry'])
   t.ok(await scene.end(query.due('timer')), 'the timer is still set')
-  gate.writeRefusal = () => null
+  outage.restore()
   await scene.pass(1_000)
   t.strictSame(attempts.toSorted(), ['retry', 'retry', 'timer'])
 })
