@@ -2,19 +2,19 @@
 //
 // The answer is used only if the state had applied the read index when the query began. It then has every write that
 // was acknowledged before the read, exactly as a later answer would. Otherwise the query runs again.
-import type { Done, EagerDone } from '../../base/env.ts'
+import type { EagerDone } from '../../base/env.ts'
 import type { Index } from '../../raft/types.ts'
 
 /** Answers one query from the current state. The query may end early once `isOutdated` returns true. */
-export type RunQuery = (done: Done<Uint8Array>, isOutdated?: () => boolean) => void
+export type RunQuery = (done: EagerDone<Uint8Array>, isOutdated?: () => boolean) => void
 
 /** A query that has begun before the node knew how recent its answer has to be. */
 export class EarlyQuery {
   readonly #run: RunQuery
   readonly #applied: Index
   #isOutdated = false
-  #outcome: Parameters<Done<Uint8Array>> | null = null
-  #onOutcome: Done<Uint8Array> | null = null
+  #outcome: Parameters<EagerDone<Uint8Array>> | null = null
+  #onOutcome: EagerDone<Uint8Array> | null = null
 
   /** @param applied - The index that the state has applied now. */
   constructor(run: RunQuery, applied: Index) {
