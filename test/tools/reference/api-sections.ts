@@ -17,12 +17,14 @@ import {
 
 /** The names of the parameters that hold options. */
 export const optionParameters = ['options', 'query']
-/** Their members say what a query is about, so they come first and in full, although calls share them. */
+/** Their members say what a query is about, so they are listed first, although calls share them. */
 const leadingTypes = ['IndexFilter', 'GroupByOptions', 'GroupOptions']
 /** Nearly every call names these types, so the first page introduces them instead of a link in each section. */
 const basicTypes = ['Key', 'Duration']
 /** A call with more options than this only links to them if earlier calls of its page have explained them all. */
 const repeatedOptionsMax = 3
+/** A page repeats at most this many characters after the first sentence of an option. */
+const repeatedLengthMax = 40
 /** A longer list of inherited members or shared options is replaced by the name of its type. */
 const namedMembersMax = 6
 
@@ -103,8 +105,11 @@ export class ApiSections {
     )
     const own = options.filter(option => this.#index.ownerOf(option) === undefined)
     const earlierCall = (option: TypeSymbol): Heading | undefined => this.#explainingCalls.get(declarationOf(option))
-    const isRepeated = own.length > repeatedOptionsMax && own.every(each => earlierCall(each)?.page === heading.page)
-    const listed = isRepeated ? leading : [...leading, ...own]
+    const isNew = (option: TypeSymbol): boolean => earlierCall(option)?.page !== heading.page
+    const isRepeated = own.length > repeatedOptionsMax && !own.some(isNew)
+    const candidates = isRepeated ? leading : [...leading, ...own]
+    // A call in a transaction has the options of its ordinary form, so it links to all that the page has explained.
+    const listed = heading.title.startsWith('tx.in(') ? candidates.filter(isNew) : candidates
     const linked = options.filter(option => !listed.includes(option))
     // The order of the compiler depends on how a type was put together, so the names would move from call to call.
     const links = [...groupBy(linked, option => this.#index.ownerOf(option) ?? earlierCall(option))]
@@ -115,12 +120,13 @@ export class ApiSections {
         return [linkTo(home, heading.page, names[0]), ...names.slice(1).map(code)].join(', ')
       })
       .join(', ')
-    for (const option of listed) {
-      if (earlierCall(option)?.page !== heading.page) this.#explainingCalls.set(declarationOf(option), heading)
-    }
+    for (const option of listed.filter(isNew)) this.#explainingCalls.set(declarationOf(option), heading)
     const label = ['**Options:**', texts.get(parameterName(parameters[at]!)) ?? ''].join(' ').trim()
     if (listed.length === 0) return `${label} ${links}`
-    const items = listed.map(option => this.#item(option, heading.page))
+    const items = listed.map(option => {
+      const first = earlierCall(option)
+      return this.#item(option, heading.page, first === heading ? undefined : first)
+    })
     return list(label, links === '' ? items : [...items, `Shared: ${links}`])
   }
 
@@ -162,10 +168,11 @@ export class ApiSections {
     ]
   }
 
-  #item(member: TypeSymbol, page: string): string {
+  /** @param explainedAt - An earlier call of the page that has the whole text of this option. */
+  #item(member: TypeSymbol, page: string, explainedAt?: Heading): string {
     const { checker } = this.#api
     const { text } = readDocComment(member, checker)
-    const meaning = text === '' ? '' : `: ${text}`
+    const meaning = text === '' ? '' : `: ${explainedAt === undefined ? text : abridge(text, explainedAt)}`
     const name = member.name + ((member.flags & SymbolFlags.Optional) === 0 ? '' : '?')
     this.explained.add(declarationOf(member))
     if (isMethod(member)) {
@@ -194,6 +201,12 @@ function typeNameNote(symbol: TypeSymbol, signature: Signature): string[] {
   const { parent } = signatureNodeOf(signature)
   const isNamed = !isMethod(symbol) && (isInterfaceDeclaration(parent) || isTypeAliasDeclaration(parent))
   return isNamed ? [`The type of this function is ${code(parent.name.text)}.`] : []
+}
+
+/** Replaces all but the first sentence of a long text by a link to the call that has the rest. */
+function abridge(text: string, call: Heading): string {
+  const [first, ...rest] = text.split(/(?<=\.) /)
+  return rest.join(' ').length > repeatedLengthMax ? `${first} See ${linkTo(call, call.page)}.` : text
 }
 
 function namesOf(members: readonly TypeSymbol[]): string {

@@ -56,7 +56,7 @@ function subcommandSection(name: string, { verb, usage, summary }: Subcommand, o
     .map(option => `${code(option.flags)}: ${sentence(describe(option).replace(/^[^:]+: /, ''))}`)
   return paragraphs([
     `#### ${code(`${name} ${verb}`)}`,
-    `${code(`${name} ${usage}`)}: ${sentence(summary)}`,
+    usage === verb ? sentence(summary) : `${code(`${name} ${usage}`)}: ${sentence(summary)}`,
     list('', items)
   ])
 }
