@@ -17,7 +17,7 @@ type Step =
   | { readonly kind: 'append'; readonly counts: readonly number[]; readonly term: number; readonly wait: boolean }
   | { readonly kind: 'cut'; readonly back: number; readonly count: number }
   | { readonly kind: 'membership' }
-  | { readonly kind: 'vote' }
+  | { readonly kind: 'votes'; readonly count: number }
   | { readonly kind: 'read'; readonly at: number; readonly bytesMax: number; readonly wait: boolean }
   | { readonly kind: 'rebase'; readonly forward: number }
   | { readonly kind: 'install'; readonly ahead: number }
@@ -35,7 +35,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('cut' as const), back: fc.nat(6), count: fc.nat(3) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('membership' as const) }) },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant('vote' as const) }) },
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('votes' as const), count: fc.integer({ min: 1, max: 4 }) }) },
   {
     weight: 4,
     arbitrary: fc.record({
@@ -123,9 +123,14 @@ class Comparison {
         this.#blocks.push(membershipBlock(this.#tail, this.#term, this.#tail.index))
         this.#pushWrite({ blocks: this.#blocks.slice(-1) })
         break
-      case 'vote':
-        this.#hard = { term: this.#term, vote: this.#tail.index % 2 === 0 ? null : 'n1.00000000000000aa' }
-        this.#pushWrite({ hardState: this.#hard })
+      case 'votes':
+        // New terms and votes alternate, so that those which share a sync all differ.
+        for (let left = step.count; left > 0; left--) {
+          const hasVoted = this.#hard.vote !== null
+          if (hasVoted) this.#term++
+          this.#hard = { term: this.#term, vote: hasVoted ? null : 'n1.00000000000000aa' }
+          this.#pushWrite({ hardState: this.#hard })
+        }
         break
       case 'read': {
         const from = this.#base.index + 1 + (step.at % (this.#tail.index - this.#base.index + 1))
