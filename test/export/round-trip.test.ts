@@ -70,21 +70,23 @@ const kinds = [
 const name = fc.oneof(text, fc.constantFrom('__proto__', 'constructor', '0', 'a:text', 'a:b,c'))
 const column = fc.tuple(name, fc.constantFrom(...kinds), fc.subarray([null, undefined]))
 
-/** The keys come from no field, from one, or from two. */
+/** The keys come from no field, from one, or from two. Each record has its own order of fields. */
 const tables: fc.Arbitrary<Records> = fc
   .tuple(fc.array(column, { maxLength: 4 }), fc.nat(2))
   .chain(([columns, keyFields]) => {
     const cells = columns.map(([, kind, gaps]) => fc.oneof(kind, kind, ...gaps.map(gap => fc.constant(gap))))
-    const row = fc.tuple(fc.oneof(text.filter(Boolean), number), fc.nat(3), fc.tuple(...cells))
+    const positions = Array.from({ length: columns.length + keyFields }, (_, at) => at)
+    const order = fc.oneof(fc.constant(positions), fc.shuffledSubarray(positions, { minLength: positions.length }))
+    const row = fc.tuple(fc.oneof(text.filter(Boolean), number), fc.nat(3), fc.tuple(...cells), order)
     return fc.array(row, { minLength: 1, maxLength: 5 }).map(rows => {
-      const entries = rows.map(([id, part, values]) => {
+      const entries = rows.map(([id, part, values, order]) => {
         const fields = [
           ...columns.map(([name], at) => [name, values[at]]),
           ...Object.entries({ id, part }).slice(0, keyFields)
         ]
         return [
           keyFields === 2 ? `${id}/${part}` : String(id),
-          JSON.parse(JSON.stringify(Object.fromEntries(fields)))
+          JSON.parse(JSON.stringify(Object.fromEntries(order.map(at => fields[at]!))))
         ] as const
       })
       return new Map(entries)
