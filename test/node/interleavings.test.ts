@@ -217,7 +217,7 @@ class Run {
     calls.read({ consistency: 'linearizable', leastIndex: 0, timeoutMs: 0 }, false)
     if (!(await arrivals.until(() => calls.waiting().length === 0, 10_000))) throw new Error('it cannot be read')
     // What is written and not yet durable may replace what the disk still holds.
-    const isWritten = (): boolean => node.run!.log.tail.chain === (node.image.blocks.at(-1) ?? node.image.base).chain
+    const isWritten = (): boolean => node.run!.log!.tail.chain === node.disk.view.last!.chain
     if (!(await arrivals.until(isWritten, 10_000))) throw new Error('its log is never written')
     this.#look()
     this.#agree()
@@ -305,14 +305,15 @@ class Run {
   #holders({ index, term }: LogId): readonly [number, number] {
     const holds = (blocks: readonly Block[]): boolean =>
       blocks.some(block => block.first <= index && index <= lastIndexOf(block) && block.term === term)
-    const disks = [this.node.image.blocks, ...this.links.peers.map(({ disk }) => disk.blocks)]
-    return [disks.filter(holds).length, disks.length]
+    const own = this.node.disk.view.blockOf(index)?.info.term === term
+    const disks = [own, ...this.links.peers.map(({ disk }) => holds(disk.blocks))]
+    return [disks.filter(Boolean).length, disks.length]
   }
 
   /** Nothing leaves that a power cut could take back, and nothing at all after the end. */
   #sent({ term, message, to }: Envelope): void {
-    const { image, durable } = this.node
-    const { hardState } = image
+    const { disk, durable } = this.node
+    const { hardState } = disk.view
     const isPre = (message.kind === 'vote' || message.kind === 'vote-reply') && message.pre
     if (!isPre && hardState.term < term)
       this.problems.push(`a ${message.kind} of term ${term}, which is not on the disk`)
@@ -338,11 +339,11 @@ class Run {
 
   /** What two nodes take for committed is the same. */
   #agree(): void {
-    const own = new Map(this.node.image.blocks.map(block => [lastIndexOf(block), block.chain]))
+    const { view } = this.node.disk
     for (const { core, blocks, key } of this.links.peers) {
       const commit = Math.min(core.status.commit, this.#commit)
       for (const block of blocks) {
-        if (lastIndexOf(block) <= commit && own.get(lastIndexOf(block)) !== block.chain) {
+        if (lastIndexOf(block) <= commit && view.endAt(lastIndexOf(block))?.chain !== block.chain) {
           this.problems.push(`${key} has committed another block at ${block.first}`)
         }
       }

@@ -61,12 +61,12 @@ export class SimDiskHarness {
   }
 
   /** The log as a new process has it, not open yet. */
-  log(stateOf: ReadAppliedId | null = null): LevelLog {
+  log(stateOf: ReadAppliedId | null = null, member = identity, cluster = bootstrapResult): LevelLog {
     const env = this.time.env('n1')
     const mounted = this.disk.mount(env)
-    const store = this.call<MetadataStore>(done => openMetadata(mounted.metadataSlots(), env, identity, done))
+    const store = this.call<MetadataStore>(done => openMetadata(mounted.metadataSlots(), env, member, done))
     const parts = { level: () => mounted.log(), metadata: store, directory: mounted.directory }
-    if (store.metadata.clusterId === null) this.call<void>(done => createLog(parts, bootstrapResult, done))
+    if (store.metadata.clusterId === null) this.call<void>(done => createLog(parts, cluster, done))
     return new LevelLog({ ...parts, env, stateOf, hotBytesMax: 1 })
   }
 

@@ -1,4 +1,5 @@
-// A production node with the key-value machine. fast-check chooses the order of its disk operations, turns and flushes.
+// A production node with its log and the key-value machine, on a simulated disk. fast-check chooses the order of its
+// disk operations, turns and flushes.
 import { readU32, readU64 } from '../../../lib/base/bytes.ts'
 import type { Env } from '../../../lib/base/env.ts'
 import { Random } from '../../../lib/base/random.ts'
@@ -10,17 +11,21 @@ import type { WriteResult } from '../../../lib/node/write-result.ts'
 import { blockHeaderBytes, recordOffset } from '../../../lib/protocol/record.ts'
 import { defaultConfig } from '../../../lib/raft/config.ts'
 import { RaftCore } from '../../../lib/raft/core.ts'
-import { type Index, type LogId, type LogStart, lastIndexOf } from '../../../lib/raft/types.ts'
+import type { Index, LogId, LogStart } from '../../../lib/raft/types.ts'
 import { DirectoryImage } from '../../../lib/sim/disk/directory-image.ts'
+import type { SimDisk } from '../../../lib/sim/disk/disk.ts'
 import { healthyDisk, noFaults, SimulatedDrive } from '../../../lib/sim/disk/disk-settings.ts'
 import { SimTableDirectory } from '../../../lib/sim/disk/sim-table-directory.ts'
 import { KvMachine, type KvOptions } from '../../../lib/state/kv/kv-machine.ts'
 import { ReplicatedMachine } from '../../../lib/state/replicated-machine.ts'
 import { sessionLimits } from '../../../lib/state/session-table.ts'
-import { initialLogStart } from '../../../lib/storage/log/create-log.ts'
+import { type BootstrapResult, initialLogStart } from '../../../lib/storage/log/create-log.ts'
+import { hotBytesMaxDefault, LevelLog } from '../../../lib/storage/log/level-log.ts'
+import type { OpenedLog } from '../../../lib/storage/log/log.ts'
+import { openMetadata } from '../../../lib/storage/log/metadata/metadata-store.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
-import { InMemoryLog, LogImage } from '../log/in-memory-log.ts'
+import { SimDiskHarness } from '../log/sim-disk-harness.ts'
 import { History, RecordingMachine } from '../machine/checked-kv-history.ts'
 import { keyOf } from '../raft/raft-cluster.ts'
 import type { Arrivals } from '../time/arbitrary-event-order.ts'
@@ -44,8 +49,8 @@ export interface ArbitraryOrderOptions {
 export interface NodeRun {
   readonly process: Process
   readonly env: Env
-  readonly log: InMemoryLog
-  /** Null until the disks have been read. */
+  /** Both are null until the disk has been read. */
+  log: LevelLog | null
   node: Node | null
   readonly kv: KvMachine
 }
@@ -54,9 +59,12 @@ interface Process {
   over: boolean
 }
 
+const identity = membershipWith(1).members[0]!
+
 export class ArbitraryOrderNode {
   readonly arrivals: Arrivals
-  readonly image: LogImage
+  /** Has the log and the metadata. */
+  readonly disk: SimDisk
   /** The files of the state. */
   readonly files = new DirectoryImage()
   readonly history = new History()
@@ -72,7 +80,7 @@ export class ArbitraryOrderNode {
   constructor(arrivals: Arrivals, options: ArbitraryOrderOptions) {
     this.arrivals = arrivals
     this.#options = options
-    this.image = new LogImage(baseOf(options.count ?? 1))
+    this.disk = createDisk(options.count ?? 1)
   }
 
   get node(): Node | null {
@@ -81,15 +89,13 @@ export class ArbitraryOrderNode {
 
   /** The last index of the log on disk. */
   get durable(): Index {
-    const last = this.image.blocks.at(-1)
-    return last === undefined ? this.image.base.index : lastIndexOf(last)
+    return this.disk.view.last!.index
   }
 
   start(): void {
     const {
       limits,
       kv,
-      hotBytesMax,
       sessionsMax = sessionLimits.countMax,
       readsWaitingMax = defaultConfig.readsWaitingMax,
       transport,
@@ -100,23 +106,16 @@ export class ArbitraryOrderNode {
     const inner = new KvMachine(this.#state(process, env), env, kv)
     const recorded = new RecordingMachine(inner, this.history, upTo => this.#flushing(upTo))
     const machine = new ReplicatedMachine(recorded, { ...sessionLimits, countMax: sessionsMax })
-    const log = new InMemoryLog({
-      image: this.image,
-      env,
-      stateOf: (_base, done) => machine.open((error, { durable }) => done(error, durable)),
-      ...(hotBytesMax === undefined ? {} : { hotBytesMax })
-    })
-    const run: NodeRun = { process, env, log, node: null, kv: inner }
+    const run: NodeRun = { process, env, log: null, node: null, kv: inner }
     this.run = run
-    log.open((error, opened) => {
-      if (error !== null) throw error
+    this.#openLog(env, machine, (log, opened, bootNumber) => {
       this.warnings.push(...opened.warnings)
-      const last = this.image.blocks.at(-1)
+      const last = this.disk.view.blockOf(opened.tail.index)?.row.value
       const raft = new RaftCore({
         self: keyOf(1),
         restored: opened.restored,
         config: { ...defaultConfig, readsWaitingMax },
-        seed: this.image.boot,
+        seed: bootNumber,
         now: env.now()
       })
       const node = new Node({
@@ -124,9 +123,9 @@ export class ArbitraryOrderNode {
         raft,
         log,
         machine,
-        transport: transport(this.image.boot),
+        transport: transport(bootNumber),
         limits: { ...quickLimits, ...limits },
-        lastStamp: last === undefined ? 0 : readU64(last.bytes, blockHeaderBytes + recordOffset.time),
+        lastStamp: last === undefined ? 0 : readU64(last, blockHeaderBytes + recordOffset.time),
         encodeForwardedResult: (result: WriteResult, proposal) =>
           encodeWriteResult(readU32(proposal, recordOffset.term), result),
         raftStatusChanged: changed,
@@ -138,17 +137,18 @@ export class ArbitraryOrderNode {
         stateReplaced: nothing,
         failed: fault => this.failures.push(fault)
       })
+      run.log = log
       run.node = node
       node.start()
     })
   }
 
-  /** Kills the process. `kept` chooses how much of the unsynced data has reached the disk. */
+  /** Cuts the power. `kept` chooses how much of the unsynced data has reached the disk. */
   crash(kept: (below: number) => number): void {
     const { run } = this
     if (run === null) return
     this.#count(run)
-    run.log.crash(kept)
+    this.disk.crash(kept)
     run.process.over = true
     this.run = null
   }
@@ -157,6 +157,25 @@ export class ArbitraryOrderNode {
   stop(): void {
     this.run?.node?.stop()
     this.crash(() => 0)
+  }
+
+  #openLog(env: Env, machine: ReplicatedMachine, then: (log: LevelLog, opened: OpenedLog, boot: number) => void): void {
+    const mounted = this.disk.mount(env)
+    openMetadata(mounted.metadataSlots(), env, identity, (error, metadata) => {
+      if (error !== null) throw error
+      const log = new LevelLog({
+        level: () => mounted.log(),
+        metadata,
+        directory: mounted.directory,
+        env,
+        stateOf: (_base, done) => machine.open((error, { durable }) => done(error, durable)),
+        hotBytesMax: this.#options.hotBytesMax ?? hotBytesMaxDefault
+      })
+      log.open((error, opened) => {
+        if (error !== null) throw error
+        then(log, opened, metadata.metadata.bootNumber)
+      })
+    })
   }
 
   /** The state on disk must never be ahead of the log on disk. */
@@ -200,7 +219,19 @@ export class ArbitraryOrderNode {
 
 /** The start of the log in a cluster of `count` voters. */
 export function baseOf(count: number): LogStart {
-  return initialLogStart({ clusterId: '0'.repeat(32), membership: membershipWith(count) })
+  return initialLogStart(clusterOf(count))
+}
+
+function clusterOf(count: number): BootstrapResult {
+  return { clusterId: '0'.repeat(32), membership: membershipWith(count) }
+}
+
+/** Returns a disk with an empty log. Its operations take no time, so that each may complete at any moment. */
+function createDisk(count: number): SimDisk {
+  const harness = new SimDiskHarness(1, { slowFactor: 0 })
+  harness.log(null, identity, clusterOf(count))
+  harness.crash(true)
+  return harness.disk
 }
 
 function nothing(): void {}

@@ -1,6 +1,5 @@
-// The log in memory for simulations: it passes the suite, and a crash loses what a disk might lose.
+// The log in memory, which tests of a node's parts use, behaves like the real one.
 import { t } from 'tap'
-import { Random } from '../../../lib/base/random.ts'
 import { initialLogStart } from '../../../lib/storage/log/create-log.ts'
 import type { OpenedLog } from '../../../lib/storage/log/log.ts'
 import { InMemoryLog, LogImage } from '../../helpers/log/in-memory-log.ts'
@@ -29,49 +28,6 @@ function cancellable(wake: () => void): () => void {
   const immediate = setImmediate(wake)
   return () => clearImmediate(immediate)
 }
-
-t.test(
-  'a crash keeps durable writes and the first of the others; a truncation only together with its block',
-  async t => {
-    const random = new Random(7)
-    const lengths = new Set<number>()
-    for (let run = 0; run < 200; run++) {
-      const time = new VirtualTime(run)
-      const image = new LogImage(base)
-      const mount = (): InMemoryLog => new InMemoryLog({ image, env: time.env('n1'), delayMs: () => 5 })
-      const log = mount()
-      let opened: OpenedLog | null = null
-      log.open((_, result) => (opened = result))
-      time.until(() => opened !== null)
-      const blocks = chainOf(base, 1, 4)
-      let written = 0
-      log.write(persist({ hardState: { term: 1, vote: null }, blocks }), () => written++)
-      time.until(() => written === 1)
-      const cut = endOf(blocks[1]!)
-      const fresh = [block(cut, 2), block(endOf(block(cut, 2)), 2)]
-      log.write(
-        persist({ hardState: { term: 2, vote: 'n1.00000000000000aa' }, truncateAfter: cut.index, blocks: fresh }),
-        () => written++
-      )
-      log.crash(below => random.below(below))
-      time.run(1000)
-      t.equal(written, 1, 'a dead log answers nothing')
-      const next = mount()
-      next.open((_, result) => (opened = result))
-      opened = null
-      time.until(() => opened !== null)
-      const { restored, tail } = opened!
-      t.equal(restored.logIntact, true)
-      t.ok(restored.hardState.term === 2 || tail.term === 1, 'term and vote come first')
-      const allowed = [endOf(blocks[3]!), endOf(fresh[0]!), endOf(fresh[1]!)].map(
-        ({ index, term }) => `${index}@${term}`
-      )
-      t.ok(allowed.includes(`${tail.index}@${tail.term}`))
-      lengths.add(tail.index * 10 + tail.term)
-    }
-    t.equal(lengths.size, 3, 'each outcome has been seen')
-  }
-)
 
 t.test('a corrupt log is not trusted, and a truncation does not lower the mark', async t => {
   const image = new LogImage(base)
