@@ -32,8 +32,8 @@ const forms = [
   `${day} ${month} ${clock}${zone} ${year}`
 ].map(form => new RegExp(`^${weekday}${form}$`))
 
-/** An offset may be followed by the name of its zone, which then says nothing more. */
-const offsetPattern = /^(?:utc|gmt)?(?<sign>[+-])(?<hours>\d\d?)(?::?(?<minutes>\d\d))?(?: [a-z]{3,5}| \([a-z ]+\))?$/
+/** An offset may be followed by the name of its zone in any language, which then says nothing more. */
+const offsetPattern = /^(?:utc|gmt)?(?<sign>[+-])(?<hours>\d\d?)(?::?(?<minutes>\d\d))?(?: [a-z]{3,5}| \(.+\))?$/
 
 type Parts = Readonly<Partial<Record<string, string>>>
 
