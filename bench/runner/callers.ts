@@ -2,7 +2,7 @@
 import { createHistogram } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { cpuUsOf, ownCpuUs, writtenBytesOf } from './host.ts'
-import { type Pace, paceCalls } from './pace.ts'
+import { type Pace, paceCalls, type Schedule } from './pace.ts'
 import { rounded } from './spread.ts'
 import type { Point, Sample } from './workload.ts'
 
@@ -35,17 +35,7 @@ export async function measureCallers<Client>(
 ): Promise<Sample> {
   signal?.throwIfAborted()
   const meter = new Meter(pids)
-  const measure = async (caller: number, dueAt: number): Promise<void> => {
-    meter.called()
-    try {
-      const tookMs = await call(clients[caller % clients.length]!)
-      meter.answered(typeof tookMs === 'number' ? performance.now() - tookMs : dueAt)
-    } catch (error) {
-      meter.failed(error as Error)
-      if ('inFlight' in pace) await sleep(failurePauseMs)
-    }
-  }
-  const ended = paceCalls(pace, measure, () => meter.isRunning)
+  const ended = runCallers(pace, caller => call(clients[caller % clients.length]!), meter)
   try {
     await sleep(leadInMs, undefined, { signal })
     meter.begin()
@@ -59,8 +49,56 @@ export async function measureCallers<Client>(
   return meter.sample()
 }
 
+/** Every single call of some callers. Unlike percentiles, the records of several processes can be combined. */
+export interface CallRecord {
+  /** The time until the last call has ended. */
+  elapsedMs: number
+  /** The latency of each call, also of a failed one. */
+  readonly timesMs: number[]
+  readonly errors: Error[]
+}
+
+/** Starts callers, each of which makes at least one call. The returned function stops them and awaits their calls. */
+export function recordCallers(schedule: Schedule, call: (caller: number) => Promise<void>): () => Promise<CallRecord> {
+  const record: CallRecord = { elapsedMs: 0, timesMs: [], errors: [] }
+  const begunAt = performance.now()
+  const add = (since: number, error?: Error): void => {
+    record.timesMs.push(performance.now() - since)
+    record.elapsedMs = performance.now() - begunAt
+    if (error !== undefined) record.errors.push(error)
+  }
+  const observer = { isRunning: true, called: () => {}, answered: add, failed: add }
+  const ended = runCallers(schedule, call, observer)
+  return async () => {
+    observer.isRunning = false
+    await ended
+    return record
+  }
+}
+
+interface CallObserver {
+  readonly isRunning: boolean
+  called(): void
+  answered(since: number): void
+  failed(since: number, error: Error): void
+}
+
+function runCallers(schedule: Schedule, call: MeasuredCall<number>, observer: CallObserver): Promise<void> {
+  const observe = async (caller: number, dueAt: number): Promise<void> => {
+    observer.called()
+    try {
+      const tookMs = await call(caller)
+      observer.answered(typeof tookMs === 'number' ? performance.now() - tookMs : dueAt)
+    } catch (error) {
+      observer.failed(dueAt, error as Error)
+      if ('inFlight' in schedule) await sleep(failurePauseMs)
+    }
+  }
+  return paceCalls(schedule, observe, () => observer.isRunning)
+}
+
 /** The rate counts the answers within the measured time. Latencies and pauses also include those that come later. */
-class Meter {
+class Meter implements CallObserver {
   isRunning = true
   readonly #pids: readonly number[]
   readonly #latencies = createHistogram({ figures: 3 })
@@ -113,7 +151,7 @@ class Meter {
     this.#answersByStep[step] = (this.#answersByStep[step] ?? 0) + 1
   }
 
-  failed(error: Error): void {
+  failed(_since: number, error: Error): void {
     this.#inFlight--
     if (error instanceof WrongAnswer) this.#wrongAnswer ??= error
     if (this.#before === null) return

@@ -6,22 +6,35 @@ import { zoneCount } from './zones.ts'
 
 export type Pace = { readonly inFlight: number } | { readonly perSecond: number }
 
+/**
+ * A closed loop can pause after each call. A few calls can each have a timer, so that no polling adds to their cost.
+ * Such a call is due when its timer fires, because timers are late by about as much as a call takes.
+ */
+export type Schedule = (Pace & { readonly pauseMs?: number }) | { readonly delaysMs: readonly number[] }
+
 /** An open loop that is behind must still receive answers, so it begins at most so many calls in one turn. */
 const callsPerTurnMax = 500
 
 /**
- * Makes calls while `isRunning`, and resolves when all have ended. `call` must not reject. It gets the number of its
- * caller, and the time at which it was due. A latency counts from that time, so that a slow answer does not hide the
- * delay of the calls after it (coordinated omission).
+ * Makes calls while `isRunning`, or one for each of `delaysMs`, and resolves when all have ended. `call` must not
+ * reject. It gets the number of its caller, and the time at which it was due. A latency counts from that time, so that
+ * a slow answer does not hide the delay of the calls after it (coordinated omission).
  */
 export async function paceCalls(
-  pace: Pace,
+  pace: Schedule,
   call: (caller: number, dueAt: number) => Promise<void>,
   isRunning: () => boolean
 ): Promise<void> {
+  if ('delaysMs' in pace) {
+    await Promise.all(pace.delaysMs.map((ms, number) => sleep(ms).then(() => call(number, performance.now()))))
+    return
+  }
   if ('inFlight' in pace) {
     const repeat = async (caller: number): Promise<void> => {
-      while (isRunning()) await call(caller, performance.now())
+      while (isRunning()) {
+        await call(caller, performance.now())
+        if (pace.pauseMs !== undefined && isRunning()) await sleep(pace.pauseMs)
+      }
     }
     await Promise.all(Array.from({ length: pace.inFlight }, (_, caller) => repeat(caller)))
     return

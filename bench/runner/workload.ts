@@ -1,6 +1,5 @@
 // What a workload tells the runner. A workload plans cases, and each case becomes one row of the report. A case only
 // knows how to measure one turn of one system. The runner owns all else: starts, rounds, order, delay and statistics.
-import type { Operation } from '../systems/loads/load.ts'
 import type { Metric } from './metric.ts'
 import type { Settings } from './settings.ts'
 import type { Testbed } from './testbed.ts'
@@ -15,8 +14,6 @@ export interface Workload {
   readonly peers: readonly string[]
   /** The names that `--calls` can select. */
   readonly calls?: readonly string[]
-  /** What its callers repeat, if they run in the load generator of stretto. */
-  readonly operation?: Operation
   /** Creates the object that each process of its application serves, if it has one. */
   readonly createInstance?: () => object
   /** @throws UsageError */

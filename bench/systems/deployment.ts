@@ -6,17 +6,12 @@ import { type EmbeddedSettings, embeddedStarter } from './embedded.ts'
 import { findClient, requireCurrentBuild } from './packages.ts'
 import { peerStarter } from './peer-cluster.ts'
 import { type PostgresSettings, postgresStarter } from './postgres.ts'
+import type { StartedStore } from './started-store.ts'
 
 export type InstanceSettings =
   | EmbeddedSettings
   | PostgresSettings
   | { readonly kind: 'etcd' | 'redis'; readonly port: number }
-
-export interface StartedStore extends System {
-  readonly serverPids: readonly number[]
-  /** How the instance in each zone opens the store. */
-  readonly settings: readonly InstanceSettings[]
-}
 
 export interface Deployment<Instance extends Methods<Instance>> extends System {
   readonly instances: readonly RemoteObject<Instance>[]
@@ -62,7 +57,7 @@ export function storeStarter(
   system: string,
   { workload, builds, thread }: WorkloadSettings,
   { schema = '', prepares = false }: PostgresOptions = {}
-): Starter<StartedStore> {
+): Starter<StartedStore<InstanceSettings>> {
   if (system.startsWith('postgres'))
     return postgresStarter(schema, { prepares: prepares || system === 'postgres-prepared' })
   if (system === 'etcd' || system === 'redis') return keyValueStarter(system)
@@ -71,7 +66,7 @@ export function storeStarter(
 }
 
 /** An instance calls the member of etcd in its own zone. The only server of Redis is in the first zone. */
-function keyValueStarter(kind: 'etcd' | 'redis'): Starter<StartedStore> {
+function keyValueStarter(kind: 'etcd' | 'redis'): Starter<StartedStore<InstanceSettings>> {
   const start = peerStarter(kind)
   findClient(kind === 'etcd' ? 'etcd3' : 'ioredis')
   return async (testbed, zones) => {

@@ -2,8 +2,8 @@
 import type { StoreOptions } from '../../lib/embedded/embed.ts'
 import type { Starter } from '../runner/workload.ts'
 import { loopbackAddress, zoneCount } from '../runner/zones.ts'
-import type { StartedStore } from './deployment.ts'
 import { describeBuild, loadBuiltEntry } from './packages.ts'
+import type { StartedStore } from './started-store.ts'
 
 export interface EmbeddedSettings {
   readonly kind: 'stretto'
@@ -12,7 +12,7 @@ export interface EmbeddedSettings {
   readonly options: StoreOptions
 }
 
-export function embeddedStarter(root: string, thread: boolean): Starter<StartedStore> {
+export function embeddedStarter(root: string, thread: boolean): Starter<StartedStore<EmbeddedSettings>> {
   return async (testbed, zones) => {
     const ports = await zones.newPorts(zoneCount)
     const cluster = Object.fromEntries(ports.map(({ remote }, zone) => [`n${zone}`, loopbackAddress(remote)]))

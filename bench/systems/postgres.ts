@@ -6,8 +6,8 @@ import type * as Pg from 'pg'
 import type { ProgramOptions, Testbed } from '../runner/testbed.ts'
 import type { Starter } from '../runner/workload.ts'
 import { zoneCount } from '../runner/zones.ts'
-import type { StartedStore } from './deployment.ts'
 import { findClient, findProgram, loadPackage } from './packages.ts'
+import type { StartedStore } from './started-store.ts'
 
 export interface PostgresSettings {
   readonly kind: 'postgres'
@@ -28,7 +28,7 @@ const nobody = { uid: 65_534, gid: 65_534 }
 export function postgresStarter(
   schema: string,
   { prepares, servers = zoneCount }: { readonly prepares: boolean; readonly servers?: number }
-): Starter<StartedStore> {
+): Starter<StartedStore<PostgresSettings>> {
   const programs = findPostgres()
   findClient('pg')
   return async (testbed, zones) => {

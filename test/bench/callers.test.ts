@@ -2,7 +2,7 @@
 import { syncBuiltinESMExports } from 'node:module'
 import timers from 'node:timers/promises'
 import { type Test, t } from 'tap'
-import { type CallerPlan, measureCallers, WrongAnswer } from '../../bench/runner/callers.ts'
+import { type CallerPlan, measureCallers, recordCallers, WrongAnswer } from '../../bench/runner/callers.ts'
 import { partOfPace } from '../../bench/runner/pace.ts'
 import { stampedValue, WatcherGroup } from '../../bench/systems/loads/watchers.ts'
 import { zipfian } from '../../bench/workloads/key-value/ycsb.ts'
@@ -83,6 +83,23 @@ t.test('failed calls are counted, and a single wrong answer before the measured 
     measure(() => (calls++ === 0 ? Promise.reject(new WrongAnswer('wrong')) : timers.setTimeout(5))),
     /wrong/
   )
+})
+
+t.test('a record has every call, also a failed one, without the time between calls', async t => {
+  useVirtualTime(t)
+  const error = new Error('refused')
+  const call = async (caller: number): Promise<void> => {
+    await timers.setTimeout(20 + caller)
+    if (caller === 1) throw error
+  }
+  t.strictSame(await recordCallers({ delaysMs: [5, 10] }, call)(), {
+    elapsedMs: 31,
+    timesMs: [20, 21],
+    errors: [error]
+  })
+  const stop = recordCallers({ inFlight: 1, pauseMs: 100 }, call)
+  await timers.setTimeout(130)
+  t.strictSame(await stop(), { elapsedMs: 140, timesMs: [20, 20], errors: [] })
 })
 
 t.test('the instances of an application together keep the pace', async t => {

@@ -3,9 +3,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { t } from 'tap'
 import { counterCount, type Transaction } from '../../bench/workloads/contention/application.ts'
 import { findFault } from '../../bench/workloads/contention/audit.ts'
-import { startCallers } from '../../bench/workloads/contention/callers.ts'
 import { type CallName, caseNames } from '../../bench/workloads/contention/calls.ts'
 import { figuresOfTallies } from '../../bench/workloads/contention/contention.ts'
+import { startTally } from '../../bench/workloads/contention/tally.ts'
 import { type Fate, StrettoError } from '../../lib/base/errors.ts'
 
 type Run = (tx: Transaction) => Promise<void>
@@ -25,7 +25,7 @@ async function callOnce(call: CallName, callers: number, schedule: Schedule) {
     insertRow: async ticket => tickets.push(ticket)
   }
   const transact = (_: number, run: Run) => schedule(() => run(tx))
-  const tally = await startCallers({ transact }, 0, call, { inFlight: callers }, 0)()
+  const tally = await startTally({ transact }, 0, call, { inFlight: callers }, 0)()
   return { tally, fault: findFault({ counters, tickets }, [tally]) }
 }
 

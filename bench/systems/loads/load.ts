@@ -3,7 +3,7 @@ import type { Random } from '../../../lib/base/random.ts'
 import type { Store } from '../../../lib/client/store.ts'
 import type { CallerPlan, MeasuredCall } from '../../runner/callers.ts'
 import type { StoreSize } from '../../runner/settings.ts'
-import type { Sample } from '../../runner/workload.ts'
+import type { Sample, Workload } from '../../runner/workload.ts'
 
 export interface LoadJob extends StoreSize, CallerPlan {
   /** The name of the workload whose operation the callers repeat. */
@@ -28,6 +28,11 @@ export interface Operation {
   readonly entryOf: (number: number, valueBytes: number) => readonly [key: string, value: Uint8Array]
   /** The returned function throws a `WrongAnswer` for an answer that cannot be right. */
   readonly createCall: (job: LoadJob, random: Random) => MeasuredCall<Store<Uint8Array>>
+}
+
+export interface LoadWorkload extends Workload {
+  /** What its callers repeat, if they run in the load generator of stretto. */
+  readonly operation?: Operation
 }
 
 export function numberedKey(number: number): string {

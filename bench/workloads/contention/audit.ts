@@ -1,6 +1,6 @@
 // The check after each turn of the workload `contention`: a store must hold what its acknowledged calls have written.
 import { counterCount, type Totals } from './application.ts'
-import type { Effects, Tally } from './callers.ts'
+import type { Effects, Tally } from './tally.ts'
 
 /**
  * Describes the first fault, or returns null. It compares counter by counter, because in a sum a repeated transaction

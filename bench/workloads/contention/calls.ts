@@ -21,8 +21,6 @@ export interface Call {
   /** The counters that its commit raises by one. */
   readonly raises: readonly number[]
   readonly insertsRow: boolean
-  /** How long the caller waits before its next call. */
-  readonly pauseMs?: number
   run(tx: Transaction): Promise<void>
 }
 
@@ -31,7 +29,7 @@ const itemsPerOrder = 5
 const longCounters = numbersBelow(200)
 const longWorkMs = 300
 /** Without a pause, the long transactions of a store with locks would leave no time for the short ones. */
-const longPauseMs = 500
+export const longPauseMs = 500
 
 /** Each function draws the next call of the caller with the given number. */
 export const drawCall: Readonly<Record<CallName, (caller: number) => Call>> = {
@@ -52,7 +50,7 @@ export const drawCall: Readonly<Record<CallName, (caller: number) => Call>> = {
       await tx.insertRow(await tx.countRows())
     }
   }),
-  long: () => ({ ...raiseOnly(longCounters, longWorkMs), pauseMs: longPauseMs }),
+  long: () => raiseOnly(longCounters, longWorkMs),
   short: () => raiseOnly([randomBelow(longCounters.length)])
 }
 

@@ -10,10 +10,10 @@ import { zoneCount } from '../../runner/zones.ts'
 import { type Deployment, deploymentFixture } from '../../systems/deployment.ts'
 import { counterCount } from './application.ts'
 import { findFault } from './audit.ts'
-import type { Tally } from './callers.ts'
 import { type CallName, type CaseName, caseNames, usualCallers } from './calls.ts'
 import { ContentionInstance } from './instance.ts'
 import { postgresSchema } from './postgres.ts'
+import type { Tally } from './tally.ts'
 
 type Instances = Deployment<ContentionInstance>['instances']
 

@@ -3,10 +3,10 @@ import type { Pace } from '../../runner/pace.ts'
 import type { InstanceSettings } from '../../systems/deployment.ts'
 import type { PostgresSettings } from '../../systems/postgres.ts'
 import type { Application, Totals } from './application.ts'
-import { startCallers, type Tally } from './callers.ts'
 import type { CallName } from './calls.ts'
 import { openPostgres } from './postgres.ts'
 import { openStretto } from './stretto.ts'
+import { startTally, type Tally } from './tally.ts'
 
 /** The benchmark calls these methods through a `RemoteObject`, beginning with `open`. */
 export class ContentionInstance {
@@ -27,7 +27,7 @@ export class ContentionInstance {
   }
 
   startCallers(turn: number, call: CallName, pace: Pace, instance: number): void {
-    this.#stops.set(call, startCallers(this.#application, turn, call, pace, instance))
+    this.#stops.set(call, startTally(this.#application, turn, call, pace, instance))
   }
 
   stopCallers(call: CallName): Promise<Tally> {

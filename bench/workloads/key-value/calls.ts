@@ -3,8 +3,7 @@ import type { Store } from '../../../lib/client/store.ts'
 import { WrongAnswer } from '../../runner/callers.ts'
 import { countText } from '../../runner/metric.ts'
 import type { StoreSize } from '../../runner/settings.ts'
-import type { Workload } from '../../runner/workload.ts'
-import { numberedKey, type Operation, randomValue } from '../../systems/loads/load.ts'
+import { type LoadWorkload, numberedKey, type Operation, randomValue } from '../../systems/loads/load.ts'
 import { loadWorkload, replicatedPeers } from './cases.ts'
 
 export const numberedEntry: Operation['entryOf'] = (number, valueBytes) => [
@@ -72,7 +71,7 @@ export const mixedWorkload = loadWorkload({
   }
 })
 
-export function rangeWorkload(limit: number): Workload {
+export function rangeWorkload(limit: number): LoadWorkload {
   const createCall: Operation['createCall'] = (job, random) => {
     const keys = keysOf(job)
     return async db => {

@@ -2,9 +2,9 @@
 import { countText, latencyMetrics, rateMetric } from '../../runner/metric.ts'
 import { pacesOf, paceText } from '../../runner/pace.ts'
 import type { Settings } from '../../runner/settings.ts'
-import type { Case, Sample, Turn, Workload, WorkloadSettings } from '../../runner/workload.ts'
+import type { Case, Sample, Turn, WorkloadSettings } from '../../runner/workload.ts'
 import { type KeyValueStore, keyValueFixture, type StoreJob } from '../../systems/key-value-store.ts'
-import type { Operation } from '../../systems/loads/load.ts'
+import type { LoadWorkload, Operation } from '../../systems/loads/load.ts'
 
 /** These workloads can be mixed freely, so each accepts the options of all of them. */
 export const keyValueOptions =
@@ -76,7 +76,7 @@ export function shapesOf(
   )
 }
 
-interface LoadDefinition extends Pick<Workload, 'summary' | 'peers'> {
+interface LoadDefinition extends Pick<LoadWorkload, 'summary' | 'peers'> {
   readonly operation: Operation
   readonly usualCallers?: readonly number[]
   /** Replaces `--value-size`. */
@@ -84,7 +84,7 @@ interface LoadDefinition extends Pick<Workload, 'summary' | 'peers'> {
   readonly hasBaselines?: boolean
 }
 
-export function loadWorkload(definition: LoadDefinition): Workload {
+export function loadWorkload(definition: LoadDefinition): LoadWorkload {
   const { summary, peers, operation, usualCallers = [1, 16, 64, 256, 1_000] } = definition
   const plan = (settings: WorkloadSettings): Case[] => {
     const { valueBytes = settings.valueBytes } = definition

@@ -1,8 +1,9 @@
 // The workload `gap`: each round kills the leader while callers write, and takes the longest pause between two answers.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { timeMetric } from '../../runner/metric.ts'
-import type { Case, Workload, WorkloadSettings } from '../../runner/workload.ts'
+import type { Case, WorkloadSettings } from '../../runner/workload.ts'
 import type { KeyValueStore } from '../../systems/key-value-store.ts'
+import type { LoadWorkload } from '../../systems/loads/load.ts'
 import { putOperation } from './calls.ts'
 import { jobOf, keyValueOptions, type LoadShape, loadCase, replicatedPeers, shapesOf } from './cases.ts'
 
@@ -14,7 +15,7 @@ const ownTurnMs = 1_500
 const peerTurnMs = 15_000
 const recoveryMs = 1_500
 
-export const gapWorkload: Workload = {
+export const gapWorkload: LoadWorkload = {
   summary: 'Kills the leader during puts, and measures the pause of their answers.',
   options: keyValueOptions,
   peers: replicatedPeers.filter(peer => peer !== 'etcd-api'),

@@ -1,7 +1,7 @@
 // The workloads `lock` and `free-lock`. Both check that fencing tokens grow.
 import { WrongAnswer } from '../../runner/callers.ts'
 import { rateMetric, timeMetric } from '../../runner/metric.ts'
-import type { Workload } from '../../runner/workload.ts'
+import type { LoadWorkload } from '../../systems/loads/load.ts'
 import { numberedEntry } from './calls.ts'
 import { keyValueOptions, loadCase, loadWorkload, shapesOf } from './cases.ts'
 
@@ -27,7 +27,7 @@ export const freeLockWorkload = loadWorkload({
   }
 })
 
-export const lockWorkload: Workload = {
+export const lockWorkload: LoadWorkload = {
   summary: 'Passes one lock from caller to caller.',
   options: [...keyValueOptions, 'endpoints'],
   peers: [],

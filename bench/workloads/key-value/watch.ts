@@ -1,8 +1,9 @@
 // The workload `watch`: callers write one key, which many watchers observe.
 import { countText, rateMetric, timeMetric } from '../../runner/metric.ts'
 import { paceText } from '../../runner/pace.ts'
-import type { Case, Workload, WorkloadSettings } from '../../runner/workload.ts'
+import type { Case, WorkloadSettings } from '../../runner/workload.ts'
 import type { KeyValueStore } from '../../systems/key-value-store.ts'
+import type { LoadWorkload } from '../../systems/loads/load.ts'
 import { stampedValue, watchedKey } from '../../systems/loads/watchers.ts'
 import { checkedPut, numberedEntry } from './calls.ts'
 import { baselinesOf, keyValueOptions, type LoadShape, loadCase, shapesOf } from './cases.ts'
@@ -13,7 +14,7 @@ const medianDelay = timeMetric('deliveryP50Ms', 'median delay')
 /** At its highest rate a system is saturated, and its delay only measures the length of the turn. */
 const equalRateShare = 0.8
 
-export const watchWorkload: Workload = {
+export const watchWorkload: LoadWorkload = {
   summary: 'Delivers the changes of one key to many watchers.',
   options: [...keyValueOptions, 'rate', 'endpoints'],
   peers: ['etcd', 'etcd-api', 'nats'],

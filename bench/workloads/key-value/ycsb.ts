@@ -3,8 +3,7 @@
 import { Random } from '../../../lib/base/random.ts'
 import type { Store } from '../../../lib/client/store.ts'
 import { type MeasuredCall, WrongAnswer } from '../../runner/callers.ts'
-import type { Workload } from '../../runner/workload.ts'
-import { type LoadJob, type Operation, randomValue } from '../../systems/loads/load.ts'
+import { type LoadJob, type LoadWorkload, type Operation, randomValue } from '../../systems/loads/load.ts'
 import { checkedPut } from './calls.ts'
 import { loadWorkload } from './cases.ts'
 
@@ -29,7 +28,7 @@ const idDigits = 10
 let randomBytes: Uint8Array | undefined
 
 /** `percentages` gives the share of each call. */
-export function ycsbWorkload(percentages: Partial<Record<YcsbCall, number>>): Workload {
+export function ycsbWorkload(percentages: Partial<Record<YcsbCall, number>>): LoadWorkload {
   const shares = Object.entries(percentages) as [YcsbCall, number][]
   const createCall: Operation['createCall'] = (job, random) => {
     const calls = callsOf(job, random)

@@ -1,5 +1,5 @@
 // The process of one instance of the quiet application: it makes the calls that the benchmark orders, and times them.
-import { setTimeout as sleep } from 'node:timers/promises'
+import { recordCallers } from '../../runner/callers.ts'
 import type { InstanceSettings } from '../../systems/deployment.ts'
 import {
   type Application,
@@ -45,15 +45,11 @@ export class QuietInstance {
   }
 
   /** Starts a call after each of these delays, even if earlier calls are pending. Returns how long each has taken. */
-  pace(call: PacedCall, delaysMs: readonly number[]): Promise<number[]> {
-    return Promise.all(
-      delaysMs.map(async delayMs => {
-        await sleep(delayMs)
-        const begun = performance.now()
-        await this.#call(call)
-        return performance.now() - begun
-      })
-    )
+  async pace(call: PacedCall, delaysMs: readonly number[]): Promise<number[]> {
+    const finish = recordCallers({ delaysMs }, () => this.#call(call))
+    const { timesMs, errors } = await finish()
+    if (errors.length > 0) throw errors[0]!
+    return timesMs
   }
 
   /** The id of the lot of each transaction that the store has acknowledged to this instance. */

@@ -1,9 +1,9 @@
 // Starts the systems of the workload `transfer`: three servers, and a process with the callers in a further zone.
 import type { RemoteObject } from '../../runner/remote-object.ts'
 import type { Fixture, Starter, System, WorkloadSettings } from '../../runner/workload.ts'
-import { type EmbeddedSettings, embeddedStarter } from '../../systems/embedded.ts'
+import { embeddedStarter } from '../../systems/embedded.ts'
 import { describeBuild, loadBuiltEntry, requireCurrentBuild } from '../../systems/packages.ts'
-import { type PostgresSettings, postgresStarter } from '../../systems/postgres.ts'
+import { postgresStarter } from '../../systems/postgres.ts'
 import type { BankLoad } from './callers.ts'
 import type { BankAddress, BankMachine, TransferInstance } from './instance.ts'
 import { bankSchema } from './postgres.ts'
@@ -41,7 +41,7 @@ function postgresServersStarter(): Starter<BankServers> {
   const start = postgresStarter(bankSchema, { prepares: true })
   return async (testbed, zones) => {
     const { description, serverPids, settings } = await start(testbed, zones)
-    const address = (settings as PostgresSettings[]).find(({ isBesidePrimary }) => !isBesidePrimary)!
+    const address = settings.find(({ isBesidePrimary }) => !isBesidePrimary)!
     return { description, serverPids, address }
   }
 }
@@ -53,7 +53,7 @@ function nodesStarter(system: string, { workload, builds }: WorkloadSettings): S
   loadBuiltEntry(root, './machine')
   const [kind, text] = alternatives[system] ?? ['defined', 'a defined machine']
   return async (testbed, zones) => {
-    const settings = (await embeddedStarter(root, false)(testbed, zones)).settings as EmbeddedSettings[]
+    const { settings } = await embeddedStarter(root, false)(testbed, zones)
     const nodes = settings.map(() => testbed.serve<TransferInstance>(workload))
     await Promise.all(nodes.map((node, zone) => node.call('startNode', kind, settings[zone]!)))
     return {
