@@ -1,9 +1,9 @@
 // The words in which the terminal and the HTML page describe a run and its results.
 import { formatSize } from '../../lib/base/size-text.ts'
 import { countText, type Metric, numberText } from '../runner/metric.ts'
-import type { Comparison, Result, SystemResult } from '../runner/result.ts'
+import { type Comparison, conclusionOf, type Result, type SystemResult } from '../runner/result.ts'
 import type { SkippedCase } from '../runner/runner.ts'
-import { rounded, type Spread, spreadOf } from '../runner/spread.ts'
+import { rounded, type Spread, spreadOfRatios } from '../runner/spread.ts'
 import { numberedEntry } from '../workloads/key-value/calls.ts'
 import { workloads } from '../workloads/table.ts'
 import { type BenchReport, figureOf } from './report.ts'
@@ -69,13 +69,24 @@ export function ratioText(against: string, ratio: Spread, { kind }: Metric): str
   if (numberText(Math.max(ratio.median, 1 / ratio.median)) === '1')
     return `stretto is ${spreadText(ratio, `${unit} ${against}`).replace('1 times ', '')}`
   if (ratio.median >= 1 || ratio.min === 0) return `stretto is ${spreadText(ratio, `${unit} ${against}`)}`
-  return `${against} is ${spreadText(spreadOf(ratio.rounds.map(each => 1 / each)), `${unit} stretto`)}`
+  return `${against} is ${spreadText(spreadOfRatios(ratio.rounds.map(each => 1 / each)), `${unit} stretto`)}`
 }
 
-function comparisonText({ against, ratio, verdict }: Comparison, main: Metric): string {
+/** For example `etcd led in 5 of 6 rounds`. */
+export function leadText(against: string, { rounds }: Spread): string {
+  const [won, lost] = [rounds.filter(each => each > 1).length, rounds.filter(each => each < 1).length]
+  const leader = won > lost ? 'stretto' : against
+  return `${won === lost ? 'each' : leader} led in ${Math.max(won, lost)} of ${countText(rounds.length, 'round')}`
+}
+
+function comparisonText(comparison: Comparison, main: Metric): string {
+  const { against, ratio, verdict } = comparison
   if (ratio === null) return `There is no ratio to ${against}, because a figure is 0 or unknown.`
-  if (verdict === 'within-noise') return `The difference is within the noise: ${ratioText(against, ratio, main)}.`
-  return `${ratioText(against, ratio, main)}${verdict === 'unknown' ? ', but one round does not show the noise' : ''}.`
+  const text = ratioText(against, ratio, main)
+  if (verdict === 'unknown') return `${text}, but one round does not show the noise.`
+  const conclusion = conclusionOf(comparison)
+  if (conclusion === 'undecided') return `This is undecided, and ${leadText(against, ratio)}: ${text}.`
+  return conclusion === 'equal' ? `They are equal within the noise: ${text}.` : `${text}.`
 }
 
 /** The comparisons of a result, and what a reader must know before trusting it. */

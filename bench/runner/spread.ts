@@ -18,14 +18,21 @@ export function spreadOf(figures: readonly number[]): Spread {
 /** Divides the figure of each round by the other one of the same round. Null if that has no meaning. */
 export function ratioOf(own: Spread | undefined, other: Spread | undefined): Spread | null {
   if (own === undefined || own.rounds.length !== other?.rounds.length || own.min < 0 || other.min <= 0) return null
-  return spreadOf(own.rounds.map((figure, round) => figure / other.rounds[round]!))
+  return spreadOfRatios(own.rounds.map((figure, round) => figure / other.rounds[round]!))
+}
+
+/** The median of an even number of ratios is a geometric mean. The arithmetic mean of 2 and 1/2 would be a win. */
+export function spreadOfRatios(ratios: readonly number[]): Spread {
+  const sorted = ratios.toSorted((a, b) => a - b)
+  const median = Math.sqrt(sorted[(sorted.length - 1) >> 1]! * sorted[sorted.length >> 1]!)
+  return { ...spreadOf(ratios), median: rounded(median, digits) }
 }
 
 export function medianOf(figures: readonly number[]): number {
   return quantileOf(figures, 0.5)
 }
 
-/** Interpolates between neighbours, so that the median of an even number of rounds favours neither system. */
+/** Interpolates linearly between neighbours. */
 export function quantileOf(figures: readonly number[], share: number): number {
   const sorted = figures.toSorted((a, b) => a - b)
   const place = share * (sorted.length - 1)

@@ -1,5 +1,4 @@
 // Turns the chosen workloads and the settings into the cases of a run.
-import { UsageError } from '../../lib/base/usage-error.ts'
 import type { PlannedCase } from '../runner/runner.ts'
 import type { Settings } from '../runner/settings.ts'
 import { keyValuePeers } from '../systems/peers.ts'
@@ -60,7 +59,6 @@ export function planRun(choices: readonly Choice[], settings: Settings): Plan {
     })
     return planned.map(each => ({ systems, ...each, workload }))
   })
-  if (cases.length === 0) throw new UsageError('no run is possible: --in-flight must be at least --connections')
   const remarks = settings.peers.flatMap(peer => {
     const names = choices.map(([workload]) => workload).filter(workload => !canRun(peer, workload, settings))
     const flag = lackedFlagOf(peer, settings)

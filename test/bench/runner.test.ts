@@ -1,9 +1,9 @@
 // The runner of the benchmark treats all systems alike, tells noise from a difference, and keeps its time limit.
 import { t } from 'tap'
 import { rateMetric, timeMetric } from '../../bench/runner/metric.ts'
-import { type Result, type Verdict, verdictOf } from '../../bench/runner/result.ts'
+import { conclusionOf, type Result, type Verdict, verdictOf } from '../../bench/runner/result.ts'
 import { type PlannedCase, Runner } from '../../bench/runner/runner.ts'
-import { spreadOf } from '../../bench/runner/spread.ts'
+import { ratioOf, spreadOf } from '../../bench/runner/spread.ts'
 import { Timetable } from '../../bench/runner/timetable.ts'
 import { Random } from '../../lib/base/random.ts'
 
@@ -103,6 +103,30 @@ t.test('equal systems are rarely told apart, and one that is half as fast nearly
   )
   t.ok(shareOf('worse', 5, 0.5) > 0.99 && shareOf('better', 5, 2) > 0.99)
   t.strictSame([[9], [1.04, 1.04], [1.06, 1.06], [0, 0]].map(verdictOf), ['unknown', 'within-noise', 'better', 'worse'])
+})
+
+t.test('no ratio depends on which system is named first, and only close systems are called equal', async t => {
+  const random = new Random(1)
+  const compare = (own: number[], other: number[]) => {
+    const ratio = ratioOf(spreadOf(own), spreadOf(other))!
+    return { ...ratio, conclusion: conclusionOf({ against: '', ratio, verdict: verdictOf(ratio.rounds) }) }
+  }
+  const pairs = Array.from({ length: 2_000 }, () => {
+    const [length, noise] = [1 + random.below(12), 1 + random.below(100)]
+    const draw = (least: number) => Array.from({ length }, () => least + random.below(noise))
+    const [a, b] = [draw(100), draw(70 + random.below(70))]
+    return [compare(a, b), compare(b, a)] as const
+  })
+  t.strictSame(
+    pairs.filter(([one, other]) => Math.abs(one.median * other.median - 1) > 0.003),
+    []
+  )
+  const equal = pairs.flat().filter(({ conclusion }) => conclusion === 'equal')
+  t.ok(equal.length > 100)
+  t.strictSame(
+    equal.filter(({ median, rounds }) => rounds.length === 1 || Math.max(median, 1 / median) > 1.15),
+    []
+  )
 })
 
 t.test('on a slow machine the turns become shorter, so that all of them fit into the limit', async t => {

@@ -1,4 +1,5 @@
 // The cases of the workloads whose callers repeat one operation of a key-value store.
+import { isDeepStrictEqual } from 'node:util'
 import { countText, latencyMetrics, rateMetric } from '../../runner/metric.ts'
 import { pacesOf, paceText } from '../../runner/pace.ts'
 import type { Settings } from '../../runner/settings.ts'
@@ -76,6 +77,16 @@ export function shapesOf(
   )
 }
 
+/** A caller uses one connection. If the user asks for more, the row has one for each caller, and its title says so. */
+function usableShapesOf(settings: WorkloadSettings, usualCallers: readonly number[]): LoadShape[] {
+  const shapes = shapesOf(settings, usualCallers, [1, 16]).flatMap(shape => {
+    const { pace, connections } = shape
+    if ('perSecond' in pace || pace.inFlight >= connections) return shape
+    return settings.connections === undefined ? [] : { ...shape, connections: pace.inFlight }
+  })
+  return shapes.filter((shape, at) => at === shapes.findIndex(other => isDeepStrictEqual(other, shape)))
+}
+
 interface LoadDefinition extends Pick<LoadWorkload, 'summary' | 'peers'> {
   readonly operation: Operation
   readonly usualCallers?: readonly number[]
@@ -88,9 +99,7 @@ export function loadWorkload(definition: LoadDefinition): LoadWorkload {
   const { summary, peers, operation, usualCallers = [1, 16, 64, 256, 1_000] } = definition
   const plan = (settings: WorkloadSettings): Case[] => {
     const { valueBytes = settings.valueBytes } = definition
-    const shapes = shapesOf(settings, usualCallers, [1, 16]).filter(
-      ({ pace, connections }) => 'perSecond' in pace || pace.inFlight >= connections
-    )
+    const shapes = usableShapesOf(settings, usualCallers)
     const callersMax = Math.max(...(settings.inFlight ?? usualCallers))
     return shapes.map((shape, at) => {
       const baselines = definition.hasBaselines ? baselinesOf(settings, shape, callersMax) : []
