@@ -4,7 +4,7 @@ import type { Result } from '../runner/result.ts'
 import { rounded } from '../runner/spread.ts'
 import type { Point } from '../runner/workload.ts'
 import { callRate } from '../workloads/key-value/cases.ts'
-import { killAfterMs } from '../workloads/key-value/gap.ts'
+import { faultAfterMs } from '../workloads/key-value/failover.ts'
 import { figureOf, groupsOf } from './report.ts'
 
 interface Axis {
@@ -48,7 +48,7 @@ export function plotsOf(results: readonly Result[]): Plot[] {
   return [
     ...series.filter(([, rows]) => rows.length > 1).map(([name, rows]) => latencyPlot(name, rows)),
     ...series.map(([, rows]) => percentilePlot(rows[rows.length >> 1]!)),
-    ...results.filter(({ workload }) => workload === 'gap').map(failoverPlot),
+    ...results.filter(({ workload }) => workload === 'failover').map(failoverPlot),
     ...rushes.map(([call, rows]) => ({
       title: `rush, ${call}: commits against the offered load`,
       x: { label: 'offered calls a second', isLogarithmic: true },
@@ -101,8 +101,8 @@ function percentilePlot({ workload, title, systems }: Result): Plot {
 function failoverPlot({ title, systems }: Result): Plot {
   const end = afterPauseSeconds + Math.max(...systems.map(({ figures }) => figures['pauseMs']!.max)) / 1_000
   return {
-    title: `gap, ${title}: the rate through a failover`,
-    x: { label: 'seconds after the leader was killed' },
+    title: `failover, ${title}: the rate of puts`,
+    x: { label: 'seconds after the leader failed' },
     y: { label: 'puts a second' },
     lines: systems
       .filter(({ timeline }) => timeline.length > 0)
@@ -110,7 +110,7 @@ function failoverPlot({ title, systems }: Result): Plot {
         system: name,
         label: name,
         points: timeline
-          .map(([at, rate]): Point => [rounded(at - killAfterMs / 1_000, 2), rate])
+          .map(([at, rate]): Point => [rounded(at - faultAfterMs / 1_000, 2), rate])
           .filter(([at]) => at <= end)
       }))
   }

@@ -30,7 +30,7 @@ export function summaryOf({ results, skipped, isComplete, settings, roundTripMs 
     ],
     [
       'How long do writes pause when the leader dies?',
-      valid.filter(({ workload }) => workload === 'gap').flatMap(pauseTexts)
+      valid.filter(({ workload }) => workload === 'failover').flatMap(pauseTexts)
     ],
     ['How does stretto compare?', comparisonTexts(valid)],
     ['How far apart were the zones?', isDelayed ? [`A round trip took ${numberText(roundTripMs)} ms.`] : []],
@@ -53,10 +53,10 @@ function throughputText(rows: readonly Result[]): string {
   return `${best.workload} reaches ${spreadText(rateOf(best), 'a second')} with ${best.title}.`
 }
 
-function pauseTexts({ systems }: Result): string[] {
+function pauseTexts({ systems, parameters }: Result): string[] {
   return systems.map(
     ({ name, figures }) =>
-      `${name} pauses for ${spreadText(figures['pauseMs']!, 'ms')} after the leader's process is killed.`
+      `${name} pauses for ${spreadText(figures['pauseMs']!, 'ms')} after the leader's process is ${parameters['fault']}.`
   )
 }
 

@@ -12,6 +12,7 @@ import {
 } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { systemErrorCode } from '../../lib/base/usage-error.ts'
 import { medianOf } from './spread.ts'
 
@@ -138,6 +139,18 @@ export function activityBetween(before: ThreadActivities, after: ThreadActivitie
   const growthOf = (name: keyof ThreadActivity): number =>
     [...after].reduce((sum, [id, thread]) => sum + thread[name] - (before.get(id)?.[name] ?? 0), 0)
   return { wakeUps: growthOf('wakeUps'), cpuUs: growthOf('cpuUs') }
+}
+
+/** Waits until these processes together use less than so many cores during `lookMs`. */
+export async function awaitIdle(
+  pids: readonly number[],
+  { cores, lookMs, waitMsMax }: Readonly<Record<'cores' | 'lookMs' | 'waitMsMax', number>>
+): Promise<void> {
+  for (let waitedMs = 0; pids.length > 0 && waitedMs < waitMsMax; waitedMs += lookMs) {
+    const before = threadActivitiesOf(pids)
+    await sleep(lookMs)
+    if (activityBetween(before, threadActivitiesOf(pids)).cpuUs / 1_000 < cores * lookMs) return
+  }
 }
 
 /** Returns a function that gives what these processes have cost since this call. Without /proc, the costs are NaN. */

@@ -3,8 +3,10 @@
 // - Each system is prepared and warmed up by the same code, before the first round.
 // - All systems of a case keep running and take turns, because the speed of a shared machine changes within minutes.
 //   Their order is reversed from round to round, and a ratio compares only turns of one round.
+// - Work that a system has deferred, such as a compaction, gets time to end before the turn of another one.
 // - A result is reported as soon as its case has ended, so an error or an interruption loses only the current case.
 import { errorText } from '../../lib/base/usage-error.ts'
+import { awaitIdle } from './host.ts'
 import { compareSystems, type Result, type SystemResult, summarize } from './result.ts'
 import { Testbed } from './testbed.ts'
 import { Timetable } from './timetable.ts'
@@ -36,6 +38,7 @@ interface Stage {
 
 /** The expected time for the start of one system. */
 const startMs = 2_500
+const idleness = { cores: 0.25, lookMs: 50, waitMsMax: 2_000 }
 
 export class Runner {
   /** The median time of an echo from another zone; null until the first case has been prepared. */
@@ -94,6 +97,10 @@ export class Runner {
       const turn = { round, timeFactor }
       if (round === 0 || planned.startsEachRound) await this.#prepare(planned, turn, step)
       for (const name of round % 2 === 0 ? systems : systems.toReversed()) {
+        const others = systems.filter(other => other !== name)
+        await Promise.all(
+          others.map(other => step(other, 0, async () => await awaitIdle(this.#system(other).pids ?? [], idleness)))
+        )
         const sample = await step(name, planned.turnMs, () => planned.measure(this.#system(name), turn))
         if (sample !== null) samples.set(name, [...(samples.get(name) ?? []), sample])
       }

@@ -32,6 +32,8 @@ export interface WorkloadSettings extends Settings {
 export interface System {
   /** The version and the configuration, for the report. */
   readonly description: string
+  /** The processes that may go on working after a turn. */
+  readonly pids?: readonly number[]
 }
 
 export type Starter<Started> = (testbed: Testbed, zones: Zones) => Promise<Started>

@@ -19,6 +19,7 @@ export type StoreJob = Omit<LoadJob, 'pids' | 'seed'>
 
 /** A single caller and many callers use different code, so both have half of a warm-up. */
 const warmUpCallers = [64, 1]
+const warmedKeysMax = 1_000_000
 const logFillBytesInFlight = 4_194_304
 
 export class KeyValueStore implements System {
@@ -45,6 +46,10 @@ export class KeyValueStore implements System {
     return this.#servers instanceof StrettoCluster ? this.#servers : null
   }
 
+  get pids(): readonly number[] {
+    return this.#runningPids()
+  }
+
   /** Returns how many keys a second were stored. */
   async fill({ operation, keys, valueBytes }: StoreJob): Promise<number> {
     const begunAt = performance.now()
@@ -65,9 +70,15 @@ export class KeyValueStore implements System {
   /** Runs the operation for this long, unless these processes have done so before. */
   async warmUp(job: StoreJob, totalMs: number): Promise<void> {
     if (this.#warmUpMs.has(warmUpKeyOf(job))) return
+    // Random gets would take minutes to reach most keys of a large store.
+    if (job.operation === 'get') await this.#load.warmCache?.({ ...job, keys: Math.min(job.keys, warmedKeysMax) })
     const durationMs = totalMs / warmUpCallers.length
     for (const inFlight of warmUpCallers) await this.run({ ...job, pace: { inFlight }, leadInMs: 0, durationMs })
     this.#warmUpMs.set(warmUpKeyOf(job), totalMs)
+  }
+
+  async chooseRoute(job: StoreJob): Promise<void> {
+    await this.#load.chooseRoute?.({ ...job, pids: [], seed: 0 })
   }
 
   /** Call it after a server has been restarted. */
@@ -78,7 +89,7 @@ export class KeyValueStore implements System {
   async run(job: StoreJob, onBegin?: () => void): Promise<Sample> {
     const sample = await this.#load.run({ ...job, pids: this.#runningPids(), seed: ++this.#turns }, onBegin)
     // A turn that has lost a server does not count, unless losing one is its purpose.
-    if (job.operation !== 'gap') this.#runningPids()
+    if (job.operation !== 'failover') this.#runningPids()
     return { ...sample, figures: { ...sample.figures, warmUpMs: this.#warmUpMs.get(warmUpKeyOf(job)) ?? Number.NaN } }
   }
 

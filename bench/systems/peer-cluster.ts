@@ -55,6 +55,11 @@ export class PeerCluster implements Servers {
     return `${this.release}, with ${this.peer.remark}`
   }
 
+  /** A load generator sees only what happens within its turn, which must suffice for a slow election. */
+  get failoverTurnMs(): number {
+    return this.peer.failoverTurnMs ?? 15_000
+  }
+
   get endpoints(): string[] {
     return this.ports.map(({ client }) => loopbackAddress(client.remote))
   }
@@ -83,6 +88,10 @@ export class PeerCluster implements Servers {
 
   kill(index: number): Promise<void> {
     return killAll([this.#children[index]!])
+  }
+
+  freeze(index: number): void {
+    this.#children[index]!.kill('SIGSTOP')
   }
 
   async recover(index: number): Promise<void> {

@@ -17,6 +17,10 @@ export interface Peer {
   /** The server prints its version when it gets `--version`. */
   readonly hasVersion?: boolean
   readonly isSingleServer?: boolean
+  /** Its client gets all addresses, and always calls the leader. */
+  readonly followsLeader?: boolean
+  /** Shortens the turns of a failover, if its elections are quick. */
+  readonly failoverTurnMs?: number
   /** The flags that it cannot follow. A delay needs servers that can be reached through a proxy. */
   readonly lacks?: readonly ('delay' | 'rate')[]
   /** A load generator in Java is a new process in each turn, and slow at first. */
@@ -36,6 +40,7 @@ export const keyValuePeers: Readonly<Record<string, Peer>> = {
   etcd: {
     remark: 'three members that sync each write, linearizable reads, and its Go client',
     hasVersion: true,
+    failoverTurnMs: 4_000,
     findServer: () => findProgram('etcd'),
     argumentsOf(index, ports, directory) {
       const { client, peer } = ports[index]!
@@ -108,6 +113,7 @@ export const keyValuePeers: Readonly<Record<string, Peer>> = {
   hashicorp: {
     remark: 'three small servers on hashicorp/raft that sync each write, reads that ask a quorum, and a Go client',
     lacks: ['delay'],
+    followsLeader: true,
     findServer: () => findCompiled('hashicorpd'),
     argumentsOf(index, ports, directory) {
       const addresses = (kind: keyof PeerPorts): string => ports.map(each => loopbackAddress(each[kind].local)).join()

@@ -8,7 +8,7 @@ import { type Deployment, deploymentFixture, type InstanceSettings } from '../sy
 import { type EmbeddedSettings, embedStore } from '../systems/embedded.ts'
 import { findClient, loadBuiltEntry, loadPackage } from '../systems/packages.ts'
 
-/** A worker starts anew for each batch, which must be large enough to hide that. */
+/** A batch must be large enough that the slots are full for nearly all of its time. */
 const jobsPerSlot = 100
 const batchLengthMax = 5_000
 
@@ -59,22 +59,24 @@ class JobsInstance {
     this.#queue = settings.kind === 'stretto' ? await openStretto(settings) : openBullMq(settings.port)
   }
 
-  /** The time for adding the jobs does not count. */
+  /** A batch counts from its first job to its last, because a new worker of BullMQ must first connect. */
   async run(slots: number, durationMs: number): Promise<Sample> {
     const length = Math.min(batchLengthMax, jobsPerSlot * slots)
-    let [completed, elapsedMs] = [0, 0]
-    for (; elapsedMs < durationMs; completed += length) {
-      const jobs = Array.from({ length }, (_, at) => ({ number: completed + at, text: 'x'.repeat(100) }))
+    let [added, completed, elapsedMs] = [0, 0, 0]
+    for (; elapsedMs < durationMs; completed += length - 1) {
+      const jobs = Array.from({ length }, () => ({ number: added++, text: 'x'.repeat(100) }))
       await this.#queue.add(jobs)
       const waiting = new Set(jobs.map(({ number }) => number))
-      const begunAt = performance.now()
+      let begunAt: number | undefined
       await new Promise<void>((resolve, reject) => {
         const stop = this.#queue.work(slots, ({ number }) => {
           if (!waiting.delete(number)) reject(new WrongAnswer('a job has run twice'))
-          if (waiting.size === 0) resolve(stop())
+          begunAt ??= performance.now()
+          if (waiting.size > 0) return
+          elapsedMs += performance.now() - begunAt
+          resolve(stop())
         })
       })
-      elapsedMs += performance.now() - begunAt
     }
     return { figures: { jobsPerSecond: (1_000 * completed) / elapsedMs } }
   }

@@ -16,7 +16,7 @@ export const usualWorkloads = [
   'range1000',
   'watch',
   'lock',
-  'gap',
+  'failover',
   'restart'
 ]
 export const usualOpenLoopWorkloads = ['put', 'get', 'mixed', 'range100', 'range1000']
@@ -31,7 +31,7 @@ export function quickChoices({ rounds = 3, kills = rounds }: Settings): Choice[]
     ['first-puts', { rounds: 1, durationMs: 2_000 }],
     ['put', { ...short, inFlight: [1, 64, 1_000] }],
     ['get', { ...short, inFlight: [1, 64, 1_000] }],
-    ['gap', { ...short, kills }]
+    ['failover', { ...short, kills }]
   ]
 }
 

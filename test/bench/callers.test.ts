@@ -157,7 +157,7 @@ t.test('each workload accepts a right store, and notices each wrong kind of answ
   }
   const all = (names: string, text: string) => Object.fromEntries(names.split(' ').map(name => [name, text]))
   t.strictSame(noticed, {
-    ...all('put session watch gap', 'revision'),
+    ...all('put session watch failover', 'revision'),
     ...all('get ycsb-c', 'value'),
     ...all('mixed ycsb-a ycsb-b ycsb-d ycsb-f', 'revision,value'),
     ...all('range100 range1000', 'range'),
@@ -179,6 +179,11 @@ t.test('YCSB has its mixes and its distributions', async t => {
     if (letter === 'd')
       t.ok(seen.get.filter(key => seen.put.includes(key)).length > 900, 'half of the reads find new records')
   }
+  const { get } = await callStore('ycsb-c', 30_000)
+  const [hottest] = workloads['ycsb-c']!.operation!.entryOf(0, 0)
+  const share = get.filter(key => key === hottest).length / get.length
+  t.ok(Math.abs(share - 0.038) < 0.004, `the hottest record gets ${share} of the calls`)
+  t.equal(new Set(get).size, 1_000)
   const draw = zipfian(1_000, new Random(1))
   const ranks = Array.from({ length: 100_000 }, draw)
   // The weights of 1,000 ranks add up to 7.73.

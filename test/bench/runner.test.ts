@@ -61,6 +61,19 @@ t.test('systems take turns in alternating order, and a ratio compares the turns 
   t.match(ofRates.results[0]!.comparisons, [{ ratio: { median: 0.5 }, verdict: 'worse' }])
 })
 
+t.test('before each turn, the runner looks for deferred work of the other systems', async t => {
+  const asked: string[] = []
+  const starterOf = (description: string) => async () => ({
+    description,
+    get pids() {
+      asked.push(description)
+      return []
+    }
+  })
+  await record([{ rounds: 2, fixture: { name: '', starterOf } }])
+  t.strictSame(asked, ['b', 'a', 'a', 'b'])
+})
+
 t.test('cases share their systems, unless their fixtures differ or they need new processes', async t => {
   const { steps } = await record([
     {},

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { Testbed } from '../../bench/runner/testbed.ts'
 import { KeyValueStore } from '../../bench/systems/key-value-store.ts'
+import type { LoadJob } from '../../bench/systems/loads/load.ts'
 import { createNativeLoad } from '../../bench/systems/loads/native-load.ts'
 import type { PeerCluster } from '../../bench/systems/peer-cluster.ts'
 import type { Servers } from '../../bench/systems/servers.ts'
@@ -27,14 +28,56 @@ t.test('a turn in which a server has ended counts only as a failover', async t =
     return new KeyValueStore('', { fill: async () => {}, run }, servers as Servers).run({ ...job, operation })
   }
   await t.rejects(loseServerIn('put'), /a server has ended/)
-  await t.resolves(loseServerIn('gap'))
+  await t.resolves(loseServerIn('failover'))
+})
+
+/** A peer with the servers a, b and c, whose generator records its endpoints, and prints 0 unless `print` differs. */
+function fakePeer(print: (endpoints: string) => object = () => ({}), peer = {}) {
+  const names = `ops errors p50_ms p99_ms p999_ms max_ms gap_ms cpu_user_s cpu_sys_s client_user_s client_sys_s
+    writes_per_s delivery_p50_ms delivery_p99_ms missing`.split(/\s+/)
+  const state = { leader: 1, called: '' }
+  const runLoad = async ({ endpoints }: { endpoints: string }) => {
+    state.called = endpoints
+    return { ...Object.fromEntries(names.map(name => [name, 0])), secs: 1, percentiles: [], ...print(endpoints) }
+  }
+  const cluster = { peer, runLoad, endpoints: ['a', 'b', 'c'], findLeader: async () => state.leader }
+  return { state, load: createNativeLoad(cluster as unknown as PeerCluster) }
+}
+
+t.test('a peer is called by its best route, whichever server leads', async t => {
+  const routesOf = async (change: Partial<LoadJob>, speedOfAll: number, peer = {}): Promise<string> => {
+    const { state, load } = fakePeer(endpoints => {
+      const speed = endpoints.includes(',') ? speedOfAll : 1
+      return change.pace === undefined ? { ops: speed } : { p50_ms: 1 / speed }
+    }, peer)
+    const whole = { ...job, operation: 'get', connections: 16, pids: [], seed: 1, ...change }
+    await load.chooseRoute!(whole)
+    const routes: string[] = []
+    for (const leader of [1, 2]) {
+      state.leader = leader
+      await load.run(whole)
+      routes.push(state.called)
+    }
+    return routes.join(' ')
+  }
+  t.equal(await routesOf({ connections: 1 }, 2), 'b c')
+  for (const change of [{}, { pace: { perSecond: 5 } }]) {
+    t.equal(await routesOf(change, 0.5), 'b c')
+    t.equal(await routesOf(change, 2), 'b,a,c c,a,b')
+  }
+  t.equal(await routesOf({ watchers: { count: 1, latest: false } }, 2), 'a,b,c a,c,b')
+  t.equal(await routesOf({ operation: 'failover' }, 1), 'a,c a,b')
+  t.equal(await routesOf({ operation: 'failover' }, 1, { followsLeader: true }), 'a,b,c a,b,c')
+})
+
+t.test('a generator that draws other keys for YCSB is refused', async t => {
+  const ycsb = { ...job, operation: 'ycsb-a', pids: [], seed: 1 }
+  await t.rejects(fakePeer().load.run(ycsb), /setup.sh again/)
+  await t.resolves(fakePeer(() => ({ version: 2 })).load.run(ycsb))
 })
 
 t.test('a peer that has answered no call has no latency', async t => {
-  const names = `ops errors p50_ms p99_ms p999_ms max_ms gap_ms cpu_user_s cpu_sys_s client_user_s client_sys_s
-    writes_per_s delivery_p50_ms delivery_p99_ms missing`.split(/\s+/)
-  const runLoad = async () => ({ ...Object.fromEntries(names.map(name => [name, 0])), secs: 1 })
-  const load = createNativeLoad({ peer: {}, runLoad } as unknown as PeerCluster)
+  const { load } = fakePeer()
   const watchers = { count: 1, latest: false }
   const { figures } = await load.run({ ...job, operation: 'watch', watchers, pids: [], seed: 1 })
   t.equal(figures['opsPerSecond'], 0)

@@ -5,7 +5,10 @@ import type { BaselineName } from '../../systems/baselines/baselines.ts'
 import { withoutBaselines } from '../report.ts'
 
 export function keyValueFields(all: readonly Result[]) {
-  const results = all.filter(({ parameters }) => 'connections' in parameters && !('dimension' in parameters))
+  // These fields could not tell a frozen leader from a killed one.
+  const results = all.filter(
+    ({ parameters }) => 'connections' in parameters && !('dimension' in parameters) && parameters['fault'] !== 'frozen'
+  )
   const plain = results.map(withoutBaselines)
   return {
     runs: plain.flatMap(result => result.systems.map(system => releasedRun(result, system))),

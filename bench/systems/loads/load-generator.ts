@@ -6,7 +6,7 @@ import { type CallerPlan, measureCallers } from '../../runner/callers.ts'
 import type { StoreSize } from '../../runner/settings.ts'
 import type { Sample } from '../../runner/workload.ts'
 import { loadBuiltEntry } from '../packages.ts'
-import type { LoadJob, Operation } from './load.ts'
+import { type LoadJob, numberedKey, type Operation } from './load.ts'
 import { type Deliveries, WatcherGroup } from './watchers.ts'
 
 export interface LoadTarget {
@@ -62,13 +62,22 @@ export class LoadGenerator {
   async fill(operation: string, { keys, valueBytes }: StoreSize): Promise<void> {
     const { entryOf } = this.#operationOf(operation)
     const db = (await this.#stores(1))[0]!
-    const batch = Math.max(1, Math.min(500, Math.floor(fillBytesMax / valueBytes)))
+    const batch = batchLengthOf(valueBytes)
     for (let first = this.#filled.get(entryOf) ?? 0; first < keys; first += batch) {
       const length = Math.min(batch, keys - first)
       await Promise.all(
         Array.from({ length }, (_, at) => db.put(...entryOf(first + at, valueBytes), { timeout: '60s' }))
       )
       this.#filled.set(entryOf, first + length)
+    }
+  }
+
+  async warmCache({ keys, valueBytes }: StoreSize): Promise<void> {
+    const db = (await this.#stores(1))[0]!
+    const batch = batchLengthOf(valueBytes)
+    for (let first = 0; first < keys; first += batch) {
+      const length = Math.min(batch, keys - first)
+      await Promise.all(Array.from({ length }, (_, at) => db.get(numberedKey(first + at), { timeout: '60s' })))
     }
   }
 
@@ -97,4 +106,8 @@ export class LoadGenerator {
     const { prefix } = this.#target
     return this.#clients.slice(0, count).map(db => (prefix === '' ? db : db.namespace(prefix)))
   }
+}
+
+function batchLengthOf(valueBytes: number): number {
+  return Math.max(1, Math.min(500, Math.floor(fillBytesMax / valueBytes)))
 }

@@ -11,6 +11,8 @@ export interface LoadJob extends StoreSize, CallerPlan {
   readonly connections: number
   /** Each turn chooses other keys, or it would find those of the turn before it in a cache. */
   readonly seed: number
+  /** The delay between zones, in each direction. */
+  readonly delayMs?: number
   /** The watchers use the connections of the job, and the callers get one of their own. */
   readonly watchers?: { readonly count: number; readonly latest: boolean }
 }
@@ -18,7 +20,11 @@ export interface LoadJob extends StoreSize, CallerPlan {
 export interface Load {
   /** Stores the entries that the operation reads, unless they are there. */
   fill(operation: string, size: StoreSize): Promise<unknown>
-  /** In the operation `gap`, this calls `onBegin` when the measured time begins. */
+  /** Reads each numbered key once. Only stretto needs that, because the peers keep what they store in memory. */
+  warmCache?(size: StoreSize): Promise<void>
+  /** Finds the servers at which this job runs fastest. Later jobs call the same ones. */
+  chooseRoute?(job: LoadJob): Promise<void>
+  /** In the operation `failover`, this calls `onBegin` when the measured time begins. */
   run(job: LoadJob, onBegin?: () => void): Promise<Sample>
 }
 

@@ -4,6 +4,7 @@ import { timelineOf } from '../../runner/callers.ts'
 import type { Sample } from '../../runner/workload.ts'
 import type { PeerCluster } from '../peer-cluster.ts'
 import type { Load, LoadJob } from './load.ts'
+import { fastestRoute, type Route, routeEndpoints } from './routes.ts'
 
 /** For each operation, what the generators call it and the storing of its data. */
 const nativeNames: Readonly<Record<string, readonly [workload: string, fill: string]>> = {
@@ -13,15 +14,19 @@ const nativeNames: Readonly<Record<string, readonly [workload: string, fill: str
   range100: ['scan100', 'loadscan'],
   range1000: ['scan1000', 'loadscan'],
   watch: ['watch', 'load'],
-  gap: ['gap', 'load'],
+  failover: ['gap', 'load'],
   'ycsb-a': ['ycsb-a', 'loadycsb'],
   'ycsb-b': ['ycsb-b', 'loadycsb'],
   'ycsb-c': ['ycsb-c', 'loadycsb'],
   'ycsb-e': ['ycsb-e', 'loadycsb']
 }
 
-/** During a failover, a call is retried after this time, because some clients would wait long for the dead server. */
-const failoverTimeout = '300ms'
+/** A store may drop a call while it has no leader. The wait for a retry adds to its pause, so that wait is short. */
+const failoverRetryMs = 100
+/** A put through a follower crosses between zones this often. */
+const hopsPerPut = 6
+/** The version of the generators in Go since which they draw the keys of YCSB as ours does. */
+const ycsbVersionMin = 2
 /** An open loop has this many callers at its disposal. */
 const openLoopCallers = 2_000
 
@@ -30,6 +35,7 @@ const Printed = v.object({
   ...v.entriesFromList(['cpu_user_s', 'cpu_sys_s', 'client_user_s', 'client_sys_s'], v.number()),
   ...v.entriesFromList(['writes_per_s', 'delivery_p50_ms', 'delivery_p99_ms', 'missing'], v.number()),
   ...v.entriesFromList(['written_bytes', 'in_flight_max'], v.optional(v.number())),
+  version: v.optional(v.number(), 1),
   first_error: v.optional(v.string(), ''),
   percentiles: v.nullish(v.array(v.tuple([v.number(), v.number()]))),
   timeline: v.nullish(v.array(v.number()), [])
@@ -37,33 +43,46 @@ const Printed = v.object({
 
 export function createNativeLoad(cluster: PeerCluster): Load {
   const filled = new Set<string>()
+  let route: Route = 'leader'
   return {
     async fill(operation, { keys, valueBytes }) {
       const [, workload] = nativeNames[operation]!
       if (!filled.has(`${workload} ${keys}`)) await cluster.runLoad({ workload, keys, val: valueBytes, c: 8 })
       filled.add(`${workload} ${keys}`)
     },
-    async run(job, onBegin) {
-      const { operation, pace, watchers } = job
-      const options = {
-        workload: nativeNames[operation]![0],
-        keys: job.keys,
-        val: job.valueBytes,
-        conns: job.connections,
-        warm: `${Math.round(Math.max(job.leadInMs, cluster.peer.leadInMsMin ?? 0))}ms`,
-        dur: `${Math.round(job.durationMs)}ms`,
-        ...('inFlight' in pace ? { c: pace.inFlight } : { c: openLoopCallers, rate: pace.perSecond }),
-        ...(watchers !== undefined && { watchers: watchers.count }),
-        ...(operation === 'gap' && { timeout: failoverTimeout })
-      }
-      const printed = v.parse(Printed, await cluster.runLoad(options, onBegin))
-      // Earlier generators print no percentiles. They do not know YCSB, and ignore a rate unless they watch.
-      const isRecent = operation.startsWith('ycsb') || ('perSecond' in pace && watchers === undefined)
-      if (isRecent && printed.percentiles === undefined)
-        throw new Error('its load generator is from an earlier release: run bench/peers/setup.sh again')
-      return sampleOf(printed, job)
-    }
+    async chooseRoute(job) {
+      if (cluster.peer.followsLeader) return
+      const trial = { ...job, leadInMs: job.leadInMs / 2, durationMs: job.durationMs / 2 }
+      route = await fastestRoute(job, async each => (await runJob(cluster, trial, each)).figures)
+    },
+    run: (job, onBegin) => runJob(cluster, job, route, onBegin)
   }
+}
+
+async function runJob(cluster: PeerCluster, job: LoadJob, route: Route, onBegin?: () => void): Promise<Sample> {
+  const { operation, pace, watchers, delayMs = 0 } = job
+  const endpoints = cluster.peer.followsLeader
+    ? cluster.endpoints
+    : routeEndpoints(cluster.endpoints, await cluster.findLeader(), route, job)
+  const options = {
+    endpoints: endpoints.join(),
+    workload: nativeNames[operation]![0],
+    keys: job.keys,
+    val: job.valueBytes,
+    conns: job.connections,
+    warm: `${Math.round(Math.max(job.leadInMs, cluster.peer.leadInMsMin ?? 0))}ms`,
+    dur: `${Math.round(job.durationMs)}ms`,
+    ...('inFlight' in pace ? { c: pace.inFlight } : { c: openLoopCallers, rate: pace.perSecond }),
+    ...(watchers !== undefined && { watchers: watchers.count }),
+    ...(operation === 'failover' && { timeout: `${failoverRetryMs + hopsPerPut * delayMs}ms` })
+  }
+  const printed = v.parse(Printed, await cluster.runLoad(options, onBegin))
+  // The earliest generators print no percentiles, and ignore a rate unless they watch.
+  const ignoresRate = 'perSecond' in pace && watchers === undefined && printed.percentiles === undefined
+  if (ignoresRate || (operation.startsWith('ycsb') && printed.version < ycsbVersionMin))
+    throw new Error('its load generator is from an earlier release: run bench/peers/setup.sh again')
+  const sample = sampleOf(printed, job)
+  return { ...sample, figures: { ...sample.figures, endpoints: endpoints.length } }
 }
 
 function sampleOf(printed: v.InferOutput<typeof Printed>, { operation, watchers }: LoadJob): Sample {
@@ -83,7 +102,7 @@ function sampleOf(printed: v.InferOutput<typeof Printed>, { operation, watchers 
     clientCpuUsPerOp: (1e6 * clientSeconds) / ops,
     clientCores: clientSeconds / secs,
     diskBytesPerOp: (printed.written_bytes ?? Number.NaN) / ops,
-    ...(operation === 'gap' && { pauseMs: printed.gap_ms }),
+    ...(operation === 'failover' && { pauseMs: printed.gap_ms }),
     ...(watchers !== undefined && {
       writesPerSecond: printed.writes_per_s,
       deliveryP50Ms: known(printed.delivery_p50_ms),
@@ -94,7 +113,7 @@ function sampleOf(printed: v.InferOutput<typeof Printed>, { operation, watchers 
   return {
     figures,
     // During a failover these clients report failed calls, which stretto's client retries.
-    errors: operation === 'gap' ? 0 : printed.errors,
+    errors: operation === 'failover' ? 0 : printed.errors,
     errorTexts: printed.first_error === '' ? [] : [printed.first_error],
     percentiles: printed.percentiles ?? [
       [50, p50Ms],

@@ -32,6 +32,7 @@ export async function startStrettoLoad(testbed: Testbed, target: LoadTarget): Pr
 
   return {
     fill: (operation, size) => callers.call('fill', operation, size),
+    warmCache: size => callers.call('warmCache', size),
     async run(job, onBegin) {
       await adjustWatchers(job)
       const connections = job.watchers === undefined ? job.connections : 1

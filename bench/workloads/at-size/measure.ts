@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { WrongAnswer } from '../../runner/callers.ts'
-import { activityBetween, threadActivitiesOf } from '../../runner/host.ts'
+import { activityBetween, awaitIdle, threadActivitiesOf } from '../../runner/host.ts'
 import { quantileOf } from '../../runner/spread.ts'
 import type { Sample } from '../../runner/workload.ts'
 import type { Order } from './orders.ts'
@@ -96,10 +96,5 @@ export async function measureBuild(store: OrderStore, number: number, writesPerS
 /** Waits until the servers have ended their background work, which would count for the next measurement. */
 export async function settle({ serverPids }: OrderStore): Promise<void> {
   await sleep(flushMs)
-  for (let waitedMs = 0; waitedMs < settleMsMax; waitedMs += lookMs) {
-    const before = threadActivitiesOf(serverPids)
-    await sleep(lookMs)
-    const { cpuUs } = activityBetween(before, threadActivitiesOf(serverPids))
-    if (cpuUs / 1_000 < idleShare * lookMs * serverPids.length) return
-  }
+  await awaitIdle(serverPids, { cores: idleShare * serverPids.length, lookMs, waitMsMax: settleMsMax })
 }

@@ -1,7 +1,7 @@
 // The orders of the workload `at-size` in PostgreSQL, with typed columns and default settings, but no parallel workers.
 import type * as Pg from 'pg'
 import type { Starter } from '../../runner/workload.ts'
-import { openPool, type PostgresSettings, postgresStarter } from '../../systems/postgres.ts'
+import { openPool, postgresStarter } from '../../systems/postgres.ts'
 import { batchesOf } from './orders.ts'
 import { countedBefore, followedCustomers, type OrderPage, pageLength, pageOffset, searchedTags } from './queries.ts'
 import type { OrderStore } from './store.ts'
@@ -22,7 +22,7 @@ export function postgresOrdersStarter(servers: number): Starter<OrderStore> {
   return async (testbed, zones) => {
     const { description, serverPids, settings } = await start(testbed, zones)
     const options = '-c max_parallel_workers_per_gather=0 -c max_parallel_maintenance_workers=0'
-    const pool = openPool(settings.at(-1) as PostgresSettings, { options })
+    const pool = openPool(settings.at(-1)!, { options })
     // The connection ends with the server. A query reports its own error.
     const db = (await pool.connect()).on('error', () => {})
     return { description, serverPids, ...callsOf(db, pool) }

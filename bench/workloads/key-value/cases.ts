@@ -32,8 +32,8 @@ export type LoadShape = Pick<StoreJob, 'operation' | 'pace' | 'connections' | 'w
 
 export function jobOf(settings: Settings, shape: LoadShape, { timeFactor }: Turn): StoreJob {
   const durationMs = timeFactor * timingOf(settings).turnMs
-  const { keys, valueBytes } = settings
-  return { ...shape, keys, valueBytes, durationMs, leadInMs: Math.min(leadInMsMax, durationMs / 4) }
+  const { keys, valueBytes, delayMs } = settings
+  return { ...shape, keys, valueBytes, delayMs, durationMs, leadInMs: Math.min(leadInMsMax, durationMs / 4) }
 }
 
 /** Each operation is warmed up only once, so of its cases only the one that `isFirst` takes time to prepare. */
@@ -59,7 +59,10 @@ export function loadCase(settings: Settings, shape: LoadShape, isFirst = true) {
       await store.warmUp(job, turn.timeFactor * warmUpMs)
     },
     async measure(store, turn): Promise<Sample> {
-      const sample = await store.run(jobOf(settings, shape, turn))
+      const job = jobOf(settings, shape, turn)
+      // The best route depends on the delay, which is off during `prepare`.
+      if (turn.round === 0) await store.chooseRoute(job)
+      const sample = await store.run(job)
       const diskBytesPerByte = operation === 'put' ? sample.figures['diskBytesPerOp']! / valueBytes : Number.NaN
       return { ...sample, figures: { ...sample.figures, diskBytesPerByte }, timeline: [] }
     }
@@ -101,9 +104,13 @@ export function loadWorkload(definition: LoadDefinition): LoadWorkload {
     const { valueBytes = settings.valueBytes } = definition
     const shapes = usableShapesOf(settings, usualCallers)
     const callersMax = Math.max(...(settings.inFlight ?? usualCallers))
-    return shapes.map((shape, at) => {
+    return shapes.map((shape, at): Case<KeyValueStore> => {
       const baselines = definition.hasBaselines ? baselinesOf(settings, shape, callersMax) : []
-      return { ...loadCase({ ...settings, valueBytes }, shape, at === 0), systems: [...settings.systems, ...baselines] }
+      return {
+        ...loadCase({ ...settings, valueBytes }, shape, at === 0),
+        systems: [...settings.systems, ...baselines],
+        finish: async ({ nodes }) => (await nodes?.resourceUsage()) ?? {}
+      }
     })
   }
   return { summary, peers, operation, options: [...keyValueOptions, 'rate', 'endpoints'], plan }

@@ -16,12 +16,16 @@ const callTexts = {
   readModifyWrite: 'reads with a write'
 }
 
+const scanCaveat = ' etcd also counts all keys after a scan, so its rate falls with --keys.'
+
 type YcsbCall = keyof typeof callTexts
 
 /** YCSB's records have ten fields of 100 bytes. */
 const recordBytes = 1_000
 const scanLengthMax = 100
 const zipfianExponent = 0.99
+/** YCSB draws from ten billion ranks, whose weights have this sum. So its hottest record gets 3.8 % of the calls. */
+const scrambledWeight = 26.469
 const keyPrefix = 'user'
 const idDigits = 10
 /** Records are cut from these bytes, so that no store gains by compressing them. */
@@ -36,7 +40,7 @@ export function ycsbWorkload(percentages: Partial<Record<YcsbCall, number>>): Lo
     return db => hundred[random.below(100)]!(db)
   }
   return loadWorkload({
-    summary: `Runs YCSB with ${shares.map(([name, share]) => `${share} % ${callTexts[name]}`).join(' and ')}.`,
+    summary: `Runs YCSB with ${shares.map(([name, share]) => `${share} % ${callTexts[name]}`).join(' and ')}.${'scan' in percentages ? scanCaveat : ''}`,
     peers: 'readLatest' in percentages || 'readModifyWrite' in percentages ? [] : ['etcd', 'etcd-api'],
     usualCallers: [1, 64],
     valueBytes: recordBytes,
@@ -44,12 +48,16 @@ export function ycsbWorkload(percentages: Partial<Record<YcsbCall, number>>): Lo
   })
 }
 
-/** Returns a function that draws a rank below `count`. The rank r has a weight of 1 / (r + 1) ** 0.99. */
-export function zipfian(count: number, random: Random): () => number {
+/**
+ * Returns a function that draws a rank below `count`. The rank r has a weight of 1 / (r + 1) ** 0.99. What these lack
+ * of `totalWeight` belongs to higher ranks, which YCSB hashes onto the records, so it is spread evenly.
+ */
+export function zipfian(count: number, random: Random, totalWeight?: number): () => number {
   let total = 0
   const cumulative = new Float64Array(count).map((_, rank) => (total += (rank + 1) ** -zipfianExponent))
   return () => {
-    const drawn = (random.next() / 2 ** 32) * total
+    const drawn = (random.next() / 2 ** 32) * (totalWeight ?? total)
+    if (drawn >= total) return random.below(count)
     let [low, high] = [0, count - 1]
     while (low < high) {
       const middle = (low + high) >>> 1
@@ -88,7 +96,8 @@ function callsOf(job: LoadJob, random: Random): Record<YcsbCall, MeasuredCall<St
   // The keys are in the order in which they were stored.
   const keys = Array.from({ length: job.keys }, (_, number) => keyOf(number))
   const highest = keys.reduce((most, key) => (key > most ? key : most))
-  const drawRank = zipfian(job.keys, random)
+  const drawRank = zipfian(job.keys, random, scrambledWeight)
+  const drawAge = zipfian(job.keys, random)
   const put = checkedPut()
   const read = async (db: Store<Uint8Array>, key: string) => checkRecord(key, (await db.get(key))?.value)
   const write = (db: Store<Uint8Array>, key: string) => put(db, key, recordOf(key, random))
@@ -96,7 +105,7 @@ function callsOf(job: LoadJob, random: Random): Record<YcsbCall, MeasuredCall<St
   let nextNumber = random.next()
   return {
     read: db => read(db, keys[drawRank()]!),
-    readLatest: db => read(db, keys.at(-1 - drawRank())!),
+    readLatest: db => read(db, keys.at(-1 - drawAge())!),
     update: db => write(db, keys[drawRank()]!),
     async insert(db) {
       const key = keyOf(nextNumber++, job.seed)

@@ -31,7 +31,7 @@ export function bankFixture(settings: WorkloadSettings, load: BankLoad): Fixture
       const { description, address, serverPids } = await start(testbed, zones)
       const callers = testbed.serve<TransferInstance>(settings.workload)
       await callers.call('open', address, load, serverPids)
-      return { description, callers }
+      return { description, callers, pids: serverPids }
     }
   }
   return { name: `${settings.workload} ${load.call} ${load.branches}`, starterOf }

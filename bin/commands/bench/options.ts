@@ -62,7 +62,7 @@ export function addBenchOptions(command: Command): void {
     .option('--full-log', 'first write until the log is at its limit, as in a cluster that has run for long')
     .option('--watchers <number>', 'number of watchers in the workload watch', '100')
     .option('--latest', 'deliver only the latest pending change to each watcher')
-    .option('--kills <number>', 'number of rounds in the workloads gap and restart (default: as --rounds)')
+    .option('--kills <number>', 'number of rounds in the workloads failover and restart (default: as --rounds)')
     .option('--no-thread', 'run each embedded node in the thread of its application')
     .option(
       '--warm-up <number>',

@@ -18,6 +18,9 @@ type Ranger interface {
 
 const scanLengthMax = 100
 
+// scrambledWeight is the weight of YCSB's ten billion ranks. Those beyond the records are spread evenly over them.
+const scrambledWeight = 26.469
+
 var readPercent = map[string]int{"ycsb-a": 50, "ycsb-b": 95, "ycsb-c": 100, "ycsb-e": 95}
 
 type ycsb struct {
@@ -54,7 +57,11 @@ func newYcsb(store Adapter, count int) *ycsb {
 }
 
 func (y *ycsb) call(ctx context.Context, workload string, w int, r *rand.Rand, val []byte) error {
-	key := y.keys[sort.SearchFloat64s(y.cumulative, r.Float64()*y.cumulative[len(y.keys)-1])]
+	rank := sort.SearchFloat64s(y.cumulative, r.Float64()*scrambledWeight)
+	if rank == len(y.keys) {
+		rank = r.Intn(len(y.keys))
+	}
+	key := y.keys[rank]
 	scans := workload == "ycsb-e"
 	if r.Intn(100) >= readPercent[workload] {
 		if scans {

@@ -150,7 +150,8 @@ func (a *adapter) ask(ctx context.Context, w int, kind byte, parts ...[]byte) er
 	c, generation := a.clients[w%len(a.clients)], a.generation
 	a.mu.Unlock()
 	err := c.ask(ctx, kind, parts...)
-	if err != nil && ctx.Err() == nil {
+	// A timeout is the only sign of a frozen leader.
+	if err != nil {
 		a.follow(generation)
 	}
 	return err
