@@ -1,22 +1,24 @@
 // Draws the ratios to other systems as an SVG image. The axis is logarithmic, so a loss looks as large as an equal win.
-import type { Comparison, Verdict } from '../runner/result.ts'
+import type { Conclusion } from '../runner/result.ts'
+import type { Spread } from '../runner/spread.ts'
 import { groupsOf } from './report.ts'
 
 export interface ChartRow {
   /** Rows of one group stand together under this heading. */
   readonly group: string
   readonly label: string
-  readonly comparison: Comparison
+  readonly ratio: Omit<Spread, 'rounds'> | null
+  readonly conclusion: Conclusion
 }
 
-const size = { width: 860, row: 22, top: 30, centre: 600, doubling: 48 }
+const size = { width: 960, row: 22, top: 30, centre: 650, doubling: 48 }
 /** Longer bars are cut, and their number says the rest. */
 const doublingsMax = 4
-const colours: Readonly<Record<Verdict, string>> = {
+const colours: Readonly<Record<Conclusion, string>> = {
   better: '#2b7bba',
   worse: '#d9730d',
-  'within-noise': '#9aa0a6',
-  unknown: '#9aa0a6'
+  equal: '#9aa0a6',
+  undecided: '#9aa0a6'
 }
 
 export function escapeMarkup(text: string): string {
@@ -26,13 +28,13 @@ export function escapeMarkup(text: string): string {
 export function comparisonChart(rows: readonly ChartRow[]): string {
   const parts: string[] = []
   let y = size.top
-  const drawn = rows.filter(({ comparison }) => comparison.ratio !== null)
+  const drawn = rows.filter(({ ratio }) => ratio !== null)
   for (const [group, members] of groupsOf(drawn, row => row.group)) {
     y += size.row + 6
     parts.push(textAt(12, y, group, 'font-weight="600"'))
-    for (const { label, comparison } of members) {
+    for (const row of members) {
       y += size.row
-      parts.push(textAt(24, y, label), barOf(comparison, y))
+      parts.push(textAt(24, y, row.label), barOf(row, y))
     }
   }
   const bottom = y + 14
@@ -49,7 +51,7 @@ export function comparisonChart(rows: readonly ChartRow[]): string {
       )
     )
   })
-  const note = 'A bar is the median of the rounds, and a line their range. A grey bar cannot be told from the noise.'
+  const note = 'A bar is the median of the rounds, and a line their range.'
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${size.width} ${bottom + 52}" width="${size.width}" role="img"
 font-family="system-ui, sans-serif" font-size="13" fill="#1d1f24"><title>stretto beside other systems</title>
 <rect width="100%" height="100%" fill="#fff"/>
@@ -60,13 +62,14 @@ ${[...grid, ...parts, textAt(12, bottom + 36, note, 'fill="#555"')].join('\n')}
 `
 }
 
-function barOf({ ratio, verdict }: Comparison, y: number): string {
+function barOf({ ratio, conclusion }: ChartRow, y: number): string {
   const { median, min, max } = ratio!
   const times = `${Math.max(median, 1 / median).toLocaleString('en', { minimumSignificantDigits: 2, maximumSignificantDigits: 2 })}×`
+  const text = conclusion === 'equal' || conclusion === 'undecided' ? `${times}, ${conclusion}` : times
   return [
-    `<path d="M${size.centre} ${y}H${xOf(median)}" stroke="${colours[verdict]}" stroke-width="14"/>`,
+    `<path d="M${size.centre} ${y}H${xOf(median)}" stroke="${colours[conclusion]}" stroke-width="14"/>`,
     `<path d="M${xOf(min)} ${y}H${xOf(max)}" stroke="#1d1f24"/>`,
-    median >= 1 ? textAt(xOf(max) + 6, y, times) : textAt(xOf(min) - 6, y, times, 'text-anchor="end"')
+    median >= 1 ? textAt(xOf(max) + 6, y, text) : textAt(xOf(min) - 6, y, text, 'text-anchor="end"')
   ].join('')
 }
 

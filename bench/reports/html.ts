@@ -1,5 +1,5 @@
 // The report as one HTML file that fetches nothing: the comparison, the summary, the plots, and then all results.
-import type { Result } from '../runner/result.ts'
+import { conclusionOf, type Result } from '../runner/result.ts'
 import { workloads } from '../workloads/table.ts'
 import { comparisonChart, escapeMarkup } from './comparison-chart.ts'
 import { plotsOf } from './plots.ts'
@@ -12,7 +12,12 @@ export function htmlReport(report: BenchReport, takenAt: string, hasDetails: boo
   const results = hasDetails ? report.results : report.results.map(withoutBaselines)
   const valid = results.filter(({ systems }) => systems.every(({ errors }) => errors === 0))
   const compared = valid.flatMap(({ workload, title, comparisons }) =>
-    comparisons.map(comparison => ({ group: `${workload}, beside ${comparison.against}`, label: title, comparison }))
+    comparisons.map(comparison => ({
+      group: `${workload}, beside ${comparison.against}`,
+      label: title,
+      ratio: comparison.ratio,
+      conclusion: conclusionOf(comparison)
+    }))
   )
   const answers = summaryOf(report).map(([question, sentences]) => element('dt', question) + elements('dd', sentences))
   const systems = results.flatMap(result => result.systems.map(systemText))

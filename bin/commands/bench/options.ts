@@ -1,5 +1,5 @@
 // The options of `stretto bench`, with their help.
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { usualWorkloads } from '../../../bench/workloads/plan.ts'
 import { workloads } from '../../../bench/workloads/table.ts'
 import type { LoginOptions } from '../../support/options/login-options.ts'
@@ -18,6 +18,7 @@ export interface BenchOptions
   readonly latest?: boolean
   readonly fullLog?: boolean
   readonly thread: boolean
+  readonly baselines: boolean
   readonly details?: boolean
   readonly json?: boolean
 }
@@ -73,4 +74,6 @@ export function addBenchOptions(command: Command): void {
     .option('--details', 'also show all other figures, and two baselines without consensus')
     .option('--json', 'print one JSON object with all figures, and write the text to stderr')
     .option('--html <file>', 'also write an HTML report with plots to this file')
+    // The tables of the manual need the JSON, but not the baselines that take half of its time.
+    .addOption(new Option('--no-baselines').hideHelp())
 }

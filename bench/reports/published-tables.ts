@@ -1,0 +1,64 @@
+// The tables of the performance page. Their rounds are fixed here, so that nobody measures until a result looks good.
+// Each number is even, so all systems go first equally often. With six, a lone caller runs twice in each instance.
+import { costMetric, type Metric } from '../runner/metric.ts'
+import { transferCpuTime } from '../workloads/transfer/transfer.ts'
+
+export interface PublishedRun {
+  /** The arguments after `--workloads`. */
+  readonly options: string
+  /** Ends the label of each row. */
+  readonly label?: string
+  readonly env?: Readonly<Record<string, string>>
+}
+
+export interface PublishedTable {
+  readonly runs: readonly PublishedRun[]
+  /** Each result gets a second row, which compares the systems by this figure. */
+  readonly secondMetric?: Metric
+}
+
+const sixRounds = '--rounds 6 --duration 1s'
+/** A put of 1 MiB can take half a second, so it needs longer turns. */
+const largeRounds = '--rounds 6 --duration 1500ms'
+const tunedGlibc = { MALLOC_MMAP_THRESHOLD_: '4194304', MALLOC_TRIM_THRESHOLD_: '33554432' }
+
+const oneRun = (options: string): PublishedTable => ({ runs: [{ options }] })
+const valuesOf = (size: string, keys: number, rounds: string): string =>
+  `put,get --value-size ${size} --keys ${keys} --in-flight 16 --connections 1 --peer etcd ${rounds}`
+const getsOf = (keys: number): string => `get --keys ${keys} --in-flight 256 --connections 1 ${sixRounds}`
+
+/** Each name marks a place in the page. */
+export const publishedTables: Readonly<Record<string, PublishedTable>> = {
+  lone: oneRun('first-puts,put,get --in-flight 1 --peer etcd --rounds 8 --duration 1s'),
+  calls: oneRun(`put,get,range100 --in-flight 64,1000 --connections 16 --peer etcd,redis ${sixRounds}`),
+  ycsb: oneRun(`ycsb-a,ycsb-c,ycsb-e --in-flight 64 --connections 16 --peer etcd ${sixRounds}`),
+  values: { runs: [{ options: valuesOf('64KiB', 4_096, sixRounds), label: '64 KiB' }] },
+  large: {
+    runs: [
+      { options: valuesOf('1MiB', 256, largeRounds), label: '1 MiB' },
+      { options: valuesOf('1MiB', 256, largeRounds), label: '1 MiB, tuned glibc', env: tunedGlibc }
+    ]
+  },
+  keys: {
+    runs: [
+      { options: getsOf(10_000), label: '10,000 keys' },
+      { options: getsOf(1_000_000), label: 'a million keys' },
+      { options: getsOf(1_000_000), label: 'a million keys, `--memory 2GiB`', env: { STRETTO_MEMORY: '2GiB' } }
+    ],
+    secondMetric: costMetric('memoryMiB', 'memory of a node', 'MiB')
+  },
+  failover: oneRun(`failover,restart --peer etcd ${sixRounds}`),
+  quiet: oneRun(`quiet --peer postgres-prepared ${sixRounds}`),
+  contention: oneRun(`contention --calls record,order,count --peer postgres ${sixRounds}`),
+  rush: oneRun('rush --peer postgres --rounds 4 --duration 1s'),
+  transfer: {
+    ...oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
+    secondMetric: transferCpuTime
+  },
+  jobs: oneRun(`jobs --peer redis ${sixRounds}`)
+}
+
+/** Matches what the page has between the markers of a table. */
+export function placeOf(name: string): RegExp {
+  return new RegExp(`(?<=<!-- measured ${name} -->\n)[^]*?(?=<!-- end -->)`)
+}
