@@ -68,13 +68,13 @@ class JobsInstance {
       await this.#queue.add(jobs)
       const waiting = new Set(jobs.map(({ number }) => number))
       let begunAt: number | undefined
-      await new Promise<void>((resolve, reject) => {
+      elapsedMs += await new Promise<number>((resolve, reject) => {
         const stop = this.#queue.work(slots, ({ number }) => {
           if (!waiting.delete(number)) reject(new WrongAnswer('a job has run twice'))
           begunAt ??= performance.now()
           if (waiting.size > 0) return
-          elapsedMs += performance.now() - begunAt
-          resolve(stop())
+          const tookMs = performance.now() - begunAt
+          resolve(stop().then(() => tookMs))
         })
       })
     }
