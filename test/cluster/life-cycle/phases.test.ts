@@ -254,6 +254,7 @@ t.test('a node waits for descriptors, however often and in whichever words they 
     for (const kind of ['open-failed', 'run-failed'] as const) {
       if (kind === 'run-failed') play.step({ kind: 'opened', run })
       play.step({ kind, run, error })
+      t.match(play.reasons, ['waiting for free file descriptors'], 'also while the run closes')
       t.same(play.step({ kind: 'closed' }), [{ kind: 'await-descriptors' }], cause.message)
       t.match(play.reasons, ['waiting for free file descriptors'])
       t.same(play.step({ kind: 'descriptors' }), [{ kind: 'open', afterMs: 0 }])
