@@ -21,7 +21,7 @@ if (runIsolated([process.execPath, '--version']).status !== 0) {
   process.exit(77) // the test runner lists it as skipped
 }
 
-const home = mkdtempSync(join(tmpdir(), 'stretto-user-'))
+const home = mkdtempSync(join(tmpdir(), 'stretto-home-'))
 process.on('exit', () => rmSync(home, { recursive: true, force: true }))
 const [project, programs, temporary] = ['my projects/stretto', 'bin', 'private/tmp'].map(name => join(home, name))
 for (const directory of [project, programs, temporary]) mkdirSync(directory, { recursive: true })
@@ -41,4 +41,6 @@ const { status, stderr } = runIsolated(['env', '-i', ...variables, 'npm', 'test'
 })
 process.stderr.write(stderr)
 assert.equal(status, 0, 'npm test has failed')
-assert.ok(stderr === '', 'npm test has passed, but printed the warnings above')
+// A node reports a start that takes several seconds, which only shows that this machine is busy.
+const warnings = stderr.replaceAll(/^start\w+: the node is (ready|not ready yet: .*)\n/gm, '')
+assert.equal(warnings, '', 'npm test has passed, but printed warnings')

@@ -1,15 +1,15 @@
 // The time limit of a stop does not cut short a node that waits for the cluster to release it.
-import { mock } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { t } from 'tap'
 import { StopDeadline } from '../../bin/support/process/stop-deadline.ts'
+import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
 /** The second at which a deadline of 4 seconds expires, if the node departs in this second. */
 async function expiryWith(departsAt: number | null): Promise<number> {
-  const deadline = new StopDeadline()
+  const time = new VirtualTime()
+  const deadline = new StopDeadline(time.env('n1').after)
   let depart = (): void => {}
   let hasExpired = false
-  mock.timers.enable({ apis: ['setTimeout'] })
   deadline.start(4_000, () => (hasExpired = true))
   if (departsAt !== null) deadline.allow(new Promise(resolve => (depart = resolve)))
   let second = 0
@@ -17,9 +17,8 @@ async function expiryWith(departsAt: number | null): Promise<number> {
     if (second === departsAt) depart()
     await nextTurn()
     if (hasExpired) break
-    mock.timers.tick(1_000)
+    time.run(1_000)
   }
-  mock.timers.reset()
   return second
 }
 

@@ -163,7 +163,10 @@ export function phaseReasons(options: LifeOptions, phase: Phase<unknown>): reado
       return ['opening the data directory']
     case 'restarting':
       // Closing the log can need descriptors too, and then lasts as long as the shortage.
-      return phaseReasons(options, phase.next.kind === 'await-descriptors' ? phasesAfterClose[phase.next.kind] : reopening)
+      return phaseReasons(
+        options,
+        phase.next.kind === 'await-descriptors' ? phasesAfterClose[phase.next.kind] : reopening
+      )
     case 'joining':
       return [
         `waiting to be admitted to the cluster at ${phase.at.join(', ')}${phase.obstacle === null ? '' : `: ${phase.obstacle}`}`

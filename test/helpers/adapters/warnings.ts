@@ -1,11 +1,11 @@
 // The warnings that the process emits during a test.
 import type { Test } from 'tap'
 
-/** Returns a list that receives the message of each warning until the test ends. */
+/** Returns a list that receives the message of each warning until the test ends. They are not printed. */
 export function collectWarnings(t: Test): readonly string[] {
   const warnings: string[] = []
-  const listen = ({ message }: Error): void => void warnings.push(message)
-  process.on('warning', listen)
-  t.teardown(() => void process.off('warning', listen))
+  t.capture(process, 'emitWarning', (warning: string | Error) => {
+    warnings.push(typeof warning === 'string' ? warning : warning.message)
+  })
   return warnings
 }
