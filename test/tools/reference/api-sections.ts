@@ -23,6 +23,8 @@ const leadingTypes = ['IndexFilter', 'GroupByOptions', 'GroupOptions']
 const basicTypes = ['Key', 'Duration']
 /** A call with more options than this only links to them if earlier calls of its page have explained them all. */
 const repeatedOptionsMax = 3
+/** Calls in a transaction and live queries only link to the options that they share with their ordinary forms. */
+const variantCalls = /^tx\.in\(|^index\.live/
 /** A page repeats at most this many characters after the first sentence of an option. */
 const repeatedLengthMax = 40
 /** A longer list of inherited members or shared options is replaced by the name of its type. */
@@ -108,8 +110,7 @@ export class ApiSections {
     const isNew = (option: TypeSymbol): boolean => earlierCall(option)?.page !== heading.page
     const isRepeated = own.length > repeatedOptionsMax && !own.some(isNew)
     const candidates = isRepeated ? leading : [...leading, ...own]
-    // A call in a transaction has the options of its ordinary form, so it links to all that the page has explained.
-    const listed = heading.title.startsWith('tx.in(') ? candidates.filter(isNew) : candidates
+    const listed = variantCalls.test(heading.title) ? candidates.filter(isNew) : candidates
     const linked = options.filter(option => !listed.includes(option))
     // The order of the compiler depends on how a type was put together, so the names would move from call to call.
     const links = [...groupBy(linked, option => this.#index.ownerOf(option) ?? earlierCall(option))]
