@@ -19,7 +19,7 @@ export interface PublishedTable {
 
 const sixRounds = '--rounds 6 --duration 1s'
 /** A put of 1 MiB can take half a second, so it needs longer turns. */
-const largeRounds = '--rounds 6 --duration 1500ms'
+const largeRounds = '--rounds 6 --duration 2s'
 const tunedGlibc = { MALLOC_MMAP_THRESHOLD_: '4194304', MALLOC_TRIM_THRESHOLD_: '33554432' }
 
 const oneRun = (options: string): PublishedTable => ({ runs: [{ options }] })
