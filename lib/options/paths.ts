@@ -19,7 +19,7 @@ const faults: readonly (readonly [pattern: RegExp, fault: string])[] = [
     'contains an unexpanded placeholder: write the path that it stands for'
   ],
   [
-    /(?:^|\/)(?:undefined|null|NaN|\[object \w+\])(?:\/|$)/,
+    /(?:^|[\\/])(?:undefined|null|NaN|\[object \w+\])(?:[\\/]|$)/,
     'has a value that is not set in the program that wrote it: write the whole path'
   ],
   [/"|[,;]$/, 'has a quotation mark, or a comma or semicolon at its end: remove it']

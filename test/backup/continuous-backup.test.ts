@@ -5,6 +5,7 @@ import { type Test, t } from 'tap'
 import { type EmbeddedNode, type EmbeddedStore, startNode, startStore } from '../../lib/embedded/embed.ts'
 import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
+import { pathsUnder } from '../helpers/portable-paths.ts'
 import { command, latin, Notes } from '../helpers/tables/notes.ts'
 import { until } from '../helpers/time/awaited.ts'
 
@@ -190,7 +191,7 @@ t.test('a backup with a missing object is refused, with the moment that it can r
     code: 0,
     out: /^valid backup: it restores the data of cluster \w+ at \S+, record \d+, revision 4: 1 keys/
   })
-  const names = readdirSync(join(directory, 'backup'), { recursive: true, encoding: 'utf8' }).toSorted()
+  const names = pathsUnder(join(directory, 'backup'))
   const last = join(directory, 'backup', names.findLast(name => /\/log\/\d/.test(name))!)
   truncateSync(last, 40)
   t.match(await verify(), { code: 1, err: /is corrupt: .*\/log\// })

@@ -3,9 +3,10 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { API, SymbolFlags, type Symbol as TypeSymbol } from 'typescript/unstable/sync'
+import { portable } from '../helpers/portable-paths.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const sources = join(root, 'lib').toLowerCase()
+const sources = portable(join(root, 'lib')).toLowerCase()
 const adapters = [
   ...['express-rate-limit', 'keyv', 'next', 'socket.io', 'unstorage'].map(name => `${name}/${name}`),
   'express-session',

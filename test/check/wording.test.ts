@@ -1,13 +1,14 @@
 // Checks that the manual uses the standard terms of the field.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
+import { pathsUnder } from '../helpers/portable-paths.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const pages = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
+const pages = pathsUnder(join(root, 'docs'))
   .filter(name => name.endsWith('.md'))
-  .map(name => join('docs', name))
+  .map(name => `docs/${name}`)
   .concat('README.md', 'examples/bullmq/README.md')
 
 /** Only phrases that are wrong in every context belong here. */

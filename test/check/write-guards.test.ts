@@ -1,10 +1,11 @@
 // Our own adapters, commands, console and examples pass no guard that can be undefined, which would cause a warning.
 // The compiler itself rules out further arguments.
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { t } from 'tap'
 import { type CallExpression, isCallExpression, isPropertyAccessExpression, type Node } from 'typescript/unstable/ast'
 import { API, type Checker, type Type } from 'typescript/unstable/sync'
 import { writeGuards } from '../../lib/client/mistakes/undefined-guards.ts'
+import { relativePath } from '../helpers/portable-paths.ts'
 import { root } from '../tools/reference/public-api.ts'
 
 /** The position of the argument with the guards, by method. */
@@ -41,7 +42,7 @@ t.test('no write of ours names a guard whose value can be undefined', async t =>
   for (const config of configs) {
     const { checker, program, rootFiles } = snapshot.getProject(config)!
     for (const file of rootFiles) {
-      const path = relative(root, file)
+      const path = relativePath(root, file)
       if (path.startsWith('test/')) continue
       for (const { expression, arguments: given } of callsIn(program.getSourceFile(file)!)) {
         const method = isPropertyAccessExpression(expression) ? expression.name.text : ''

@@ -1,7 +1,8 @@
 // Searches the bytes of all files below a directory.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemErrorCode } from '../../lib/base/usage-error.ts'
+import { pathsUnder } from './portable-paths.ts'
 
 /**
  * Returns the files that contain one of the texts, as it is or in hexadecimal, which a manifest uses for keys. Call it
@@ -9,7 +10,7 @@ import { systemErrorCode } from '../../lib/base/usage-error.ts'
  */
 export function filesWith(directory: string, ...texts: readonly string[]): string[] {
   const forms = texts.flatMap(text => [text, Buffer.from(text).toString('hex')])
-  return readdirSync(directory, { recursive: true, encoding: 'utf8' }).filter(name => {
+  return pathsUnder(directory).filter(name => {
     try {
       const bytes = readFileSync(join(directory, name))
       return forms.some(form => bytes.includes(form))

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { pino } from 'pino'
 import type { Test } from 'tap'
 import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
@@ -17,6 +17,7 @@ import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
 import { allRows, isFlushRow, revisionOfFlushRow } from '../../../lib/storage/rows/row-format.ts'
 import { withPredecessor } from '../machine/old-state.ts'
 import { rowsOf } from '../machine/state-rows.ts'
+import { relativePath } from '../portable-paths.ts'
 import { eventually } from '../time/real-time.ts'
 
 export function directoryOf(t: Test): string {
@@ -109,7 +110,7 @@ export function pictureOf(directory: string): Record<string, string> {
     const path = join(entry.parentPath, entry.name)
     const { size, mtimeMs } = statSync(path)
     const hash = entry.isFile() ? createHash('sha256').update(readFileSync(path)).digest('hex') : ''
-    picture[relative(directory, path)] = `${entry.isFile() ? size : 'directory'} ${mtimeMs} ${hash}`
+    picture[relativePath(directory, path)] = `${entry.isFile() ? size : 'directory'} ${mtimeMs} ${hash}`
   }
   return picture
 }

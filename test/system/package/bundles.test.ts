@@ -1,14 +1,15 @@
 // The built code keeps its meaning when a bundler indents, minifies or shakes it.
 // `.ci/bundlers.mjs` tries each bundler.
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { join, posix } from 'node:path'
 import { build, transform } from 'esbuild'
 import { t } from 'tap'
 import { FreshProject } from '../../helpers/package/fresh-project.ts'
+import { pathsUnder } from '../../helpers/portable-paths.ts'
 
 const project = await FreshProject.create(t)
 const dist = join(project.directory, 'node_modules/stretto/dist')
-const files = readdirSync(dist, { recursive: true, encoding: 'utf8' })
+const files = pathsUnder(dist)
   .filter(name => /^(lib|browser)\b.*\.m?js$/.test(name))
   .map(name => ({ name, code: readFileSync(join(dist, name), 'utf8') }))
 
@@ -26,10 +27,22 @@ t.test('indentation changes the meaning of no file', async t => {
   t.ok(files.length > project.entries.length)
 })
 
-t.test('no file requires itself, about which Rollup would warn', async t => {
-  const cyclic = files.filter(({ name, code }) => code.includes(`require(".${name.slice('lib'.length)}")`))
-  t.same(
-    cyclic.map(({ name }) => name),
+t.test('no file of the library is part of a cycle, about which Rollup would warn', async t => {
+  const required = new Map(
+    files.map(({ name, code }) => [
+      name,
+      Array.from(code.matchAll(/\brequire\("(\.[^"]+)"\)/g), ([, path]) => posix.join(name, '..', path!))
+    ])
+  )
+  const isCyclic = (name: string): boolean => {
+    const reached = new Set(required.get(name))
+    for (const file of reached) for (const next of required.get(file) ?? []) reached.add(next)
+    return reached.has(name)
+  }
+  t.ok(required.get('lib/index.js')!.includes('lib/client/client.js'))
+  // The program loads its commands on demand, and these use parts of it. Nobody bundles the program.
+  t.strictSame(
+    [...required.keys()].filter(name => !name.startsWith('lib/bin.') && isCyclic(name)),
     []
   )
 })

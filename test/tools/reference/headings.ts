@@ -1,7 +1,8 @@
 // Assigns a heading to each call and type of the reference, so that a section can link to those of every page.
-import { dirname, relative } from 'node:path'
+import { dirname } from 'node:path'
 import type { Node } from 'typescript/unstable/ast'
 import { SymbolFlags, type Symbol as TypeSymbol } from 'typescript/unstable/sync'
+import { relativePath } from '../../helpers/portable-paths.ts'
 import { anchorOf, code } from './markdown.ts'
 import type { Part } from './parts.ts'
 import { declarationOf, isMethod, type PublicApi } from './public-api.ts'
@@ -75,6 +76,6 @@ export function headingText({ title, symbol, isCall }: Heading): string {
 }
 
 export function linkTo(heading: Heading, fromPage: string, text = heading.title): string {
-  const file = heading.page === fromPage ? '' : relative(dirname(fromPage), heading.page)
+  const file = heading.page === fromPage ? '' : relativePath(dirname(fromPage), heading.page)
   return `[${code(text)}](${file}#${anchorOf(headingText(heading))})`
 }

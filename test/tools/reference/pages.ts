@@ -1,8 +1,9 @@
 // Generates the marked parts of the pages in docs/reference. The text around these parts is written by hand.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Node } from 'typescript/unstable/ast'
 import { createProgram } from '../../../bin/program.ts'
+import { pathsUnder } from '../../helpers/portable-paths.ts'
 import { ApiSections } from './api-sections.ts'
 import { clientOptionList, commandSections } from './command-sections.ts'
 import { contentsOf } from './contents.ts'
@@ -23,10 +24,8 @@ export interface Reference {
 }
 
 export function readPages(): Map<string, string> {
-  const paths = readdirSync(referenceDirectory, { recursive: true, encoding: 'utf8' }).filter(path =>
-    path.endsWith('.md')
-  )
-  return new Map(paths.toSorted().map(path => [path, readFileSync(join(referenceDirectory, path), 'utf8')]))
+  const paths = pathsUnder(referenceDirectory).filter(path => path.endsWith('.md'))
+  return new Map(paths.map(path => [path, readFileSync(join(referenceDirectory, path), 'utf8')]))
 }
 
 export async function generateReference(current: ReadonlyMap<string, string>, api: PublicApi): Promise<Reference> {

@@ -19,6 +19,7 @@ import {
   type Type,
   type Symbol as TypeSymbol
 } from 'typescript/unstable/sync'
+import { portable } from '../../helpers/portable-paths.ts'
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -108,7 +109,7 @@ export class PublicApi {
   #isPublic(member: TypeSymbol): boolean {
     // The compiler gives private names and symbols such as `Symbol.iterator` a name that begins with two underscores.
     if (member.name.startsWith('__') || member.name.startsWith('#')) return false
-    if (!member.declarations[0]?.path.toLowerCase().startsWith(join(root, 'lib').toLowerCase())) return false
+    if (!member.declarations[0]?.path.toLowerCase().startsWith(portable(join(root, 'lib')).toLowerCase())) return false
     const { modifiers = [] } = declarationOf(member) as { readonly modifiers?: readonly Node[] }
     if (modifiers.some(({ kind }) => kind === SyntaxKind.ProtectedKeyword)) return false
     if (member.getJsDocTags(this.checker).some(({ name }) => name === 'internal' || name === 'hidden')) return false

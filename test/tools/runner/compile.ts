@@ -1,8 +1,9 @@
 // Compiles programs of TypeScript with all that they import, which costs less than one start with tsx.
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { relativePath } from '../../helpers/portable-paths.ts'
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -67,9 +68,9 @@ function sources(edit: Edit): Plugin {
   return {
     name: 'sources',
     setup({ onLoad }) {
-      onLoad({ filter: /\/(bench|bin|examples|lib|test)\/.*\.ts$/, namespace: 'file' }, ({ path }) => {
+      onLoad({ filter: /[\\/](bench|bin|examples|lib|test)[\\/].*\.ts$/, namespace: 'file' }, ({ path }) => {
         // Tests also run a compiled copy of this file, in which plain strings would have been replaced too.
-        const contents = edit(readFileSync(path, 'utf8'), relative(root, path))
+        const contents = edit(readFileSync(path, 'utf8'), relativePath(root, path))
           .replaceAll(/import\.meta\.url/g, JSON.stringify(pathToFileURL(path).href))
           .replaceAll(/import\.meta\.filename/g, JSON.stringify(path))
           .replaceAll(/import\.meta\.dirname/g, JSON.stringify(dirname(path)))

@@ -1,7 +1,8 @@
 // Which files `npm test` runs, and which of the others continuous integration runs every day.
 import { readdirSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { t } from 'tap'
+import { relativePath } from '../../helpers/portable-paths.ts'
 import { root } from './compile.ts'
 import { readDurations, recordedFile } from './durations.ts'
 import { isQuick, strongFiles } from './quick-suite.ts'
@@ -37,7 +38,7 @@ t.test('every directory of lib/ has tests in npm test', async t => {
   const lib = join(root, 'lib')
   const directories = readdirSync(lib, { recursive: true, withFileTypes: true })
     .filter(entry => entry.isDirectory())
-    .map(({ parentPath, name }) => relative(lib, join(parentPath, name)))
+    .map(({ parentPath, name }) => relativePath(lib, join(parentPath, name)))
     // A subdirectory without a counterpart in test/ is tested with its parent.
     .filter(directory => !directory.includes('/') || files.some(isIn(directory)))
   t.ok(directories.includes('raft') && directories.includes('state/kv/indexes'))

@@ -1,8 +1,8 @@
 // Runs test files and commands from one queue, in a few processes.
 import { availableParallelism } from 'node:os'
-import { relative } from 'node:path'
 import { parseArgs } from 'node:util'
 import { day } from '../../helpers/daily.ts'
+import { relativePath } from '../../helpers/portable-paths.ts'
 import { bundle } from './bundle.ts'
 import { root } from './compile.ts'
 import { type Duration, durationOf, measuredFile, readDurations, recordedFile, writeDurations } from './durations.ts'
@@ -44,7 +44,7 @@ function refuse(text: string): never {
 }
 
 function chooseJobs(): string[] {
-  const paths = positionals.map(path => relative(root, path))
+  const paths = positionals.map(path => relativePath(root, path))
   const files = testFiles().filter(file =>
     paths.length > 0 ? paths.some(path => file.startsWith(path)) : values.all || isQuick(file, durations)
   )

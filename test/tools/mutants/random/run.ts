@@ -1,11 +1,12 @@
 // Plants a random sample of mechanical mutants in a copy of the clone, and runs the tests that reach each of them.
 import { execFileSync } from 'node:child_process'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { day } from '../../../helpers/daily.ts'
+import { pathsUnder, relativePath } from '../../../helpers/portable-paths.ts'
 import type * as Bundle from '../../runner/bundle.ts'
 import { root } from '../../runner/compile.ts'
 import { readDurations, recordedFile } from '../../runner/durations.ts'
@@ -58,7 +59,7 @@ function orRefuse<T>(read: () => T): T {
 }
 
 function filesAt(directory: string, suffix: string, paths: readonly string[]): string[] {
-  const all = readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' })
+  const all = pathsUnder(join(root, directory))
     .map(name => `${directory}/${name}`)
     .filter(file => file.endsWith(suffix))
   const unknown = paths.find(path => !all.some(file => file.startsWith(path)))
@@ -70,7 +71,7 @@ function filesAt(directory: string, suffix: string, paths: readonly string[]): s
 function buildCopy(sources: readonly { name: string; content: string }[], mutants: readonly RandomMutant[]): string {
   const directory = mkdtempSync(join(tmpdir(), 'stretto-mutants-'))
   process.on('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }))
-  const filter = (path: string): boolean => !/^(node_modules|\.git|\.tap)$/.test(relative(root, path))
+  const filter = (path: string): boolean => !/^(node_modules|\.git|\.tap)$/.test(relativePath(root, path))
   cpSync(root, directory, { recursive: true, filter })
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'))
   for (const { name, content } of sources) writeFileSync(join(directory, name), switches(mutants) + content)
