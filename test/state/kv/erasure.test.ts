@@ -3,6 +3,8 @@ import { t } from 'tap'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
 import { StateErasure } from '../../../lib/state/kv/erasure.ts'
+import { RowCache } from '../../../lib/state/kv/table/row-cache.ts'
+import { Version } from '../../../lib/state/kv/table/version.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
 import type { DurableState } from '../../../lib/storage/rows/durable-state.ts'
@@ -23,8 +25,11 @@ t.test('the rows of the compacted revision and of the base of the log go, and la
   const stored = (): string[] => rows.map(([, text]) => text).filter(text => filesWith(directory, text).length > 0)
   t.equal(stored().length, rows.length)
 
+  const cache = new RowCache(100_000)
+  cache.put(new Version('deleted key', 7, 20, 0))
   const erasure = new StateErasure({
     store,
+    cache,
     env: realEnv(),
     state: { ended: () => null } as DurableState,
     failed: error => t.error(error),
@@ -35,4 +40,5 @@ t.test('the rows of the compacted revision and of the base of the log go, and la
   await toPromise(done => erasure.purgeTables(done))
   await toPromise(done => store.close(done))
   t.same(stored(), ['replaced at 8', 'effect of 21'])
+  t.equal(cache.getMetadata('deleted key'), undefined)
 })

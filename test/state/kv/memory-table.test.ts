@@ -1,8 +1,7 @@
-// The state in memory: a cache of limited size, versions for open views, and the positions of earlier versions.
+// The state in memory: versions for open views, and the positions of earlier versions.
 import fc from 'fast-check'
 import { t } from 'tap'
 import { Memtable, VersionChain } from '../../../lib/state/kv/table/memtable.ts'
-import { RowCache } from '../../../lib/state/kv/table/row-cache.ts'
 import { StateTable } from '../../../lib/state/kv/table/state-table.ts'
 import { Version } from '../../../lib/state/kv/table/version.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
@@ -22,86 +21,6 @@ function versionOf(key: string, revision: number, value: string): Version {
 function versionAt(memtable: Memtable, key: string, revision: number): Version | undefined {
   return memtable.keys.get(key)?.at(revision)
 }
-
-void t.test('the cache copies values, stays within its limit, and keeps recently read ones', async t => {
-  const cache = new RowCache(100_000)
-  cache.put(versionOf('hot', 1, 'hot value'))
-  const source = versionOf('copied', 2, 'before')
-  const block = source.bytes
-  cache.put(source)
-  block.fill(0)
-  t.equal(text(cache.get('copied')!.value), 'before', 'it does not refer to the block')
-  for (let at = 0; at < 10_000; at++) {
-    cache.put(versionOf(`k${at}`, at, 'v'.repeat(at % 50)))
-    if (at % 20 === 0 && cache.get('hot') === undefined) t.fail('the hot one is gone')
-    if (cache.bytes > 102_000) t.fail(`${cache.bytes} bytes`)
-  }
-  t.equal(text(cache.get('hot')!.value), 'hot value')
-  t.equal(cache.get('k0'), undefined)
-  t.equal(text(cache.get('k9999')!.value), 'v'.repeat(49))
-  t.ok(cache.count > 200 && cache.count < 420, `${cache.count} entries`)
-  cache.put(versionOf('huge', 1, 'v'.repeat(90_000)))
-  cache.put(versionOf('hot', 2, 'newer'))
-  t.equal(text(cache.get('hot')!.value), 'newer')
-  const all = Array.from({ length: 2000 }, (_, at) => `n${at}`)
-  for (const key of all) {
-    cache.put(versionOf(key, 1, key))
-    for (const other of all) if (cache.get(other) === undefined && other === key) t.fail('a new one is not there')
-  }
-  t.ok(cache.bytes <= 102_000, 'also when everything is read all the time')
-})
-
-void t.test('a full cache admits few large values, but soon that of a key which is read regularly', async t => {
-  const value = 'v'.repeat(4_000)
-  const cache = new RowCache(400_000)
-  let keys = 0
-  const isAdmitted = (key = `k${keys++}`, text = value): boolean => {
-    cache.putRead(versionOf(key, 1, text))
-    return cache.getMetadata(key)!.holdsValue
-  }
-  const admittedOf = (length: number): number => Array.from({ length }, () => isAdmitted()).filter(Boolean).length
-  t.equal(admittedOf(90), 90, 'all values are admitted while there is room')
-  const admitted = admittedOf(800)
-  t.ok(admitted > 80 && admitted < 120, `${admitted} of 800 scattered reads`)
-  for (let between = 0; between < 10; between++) {
-    t.ok(isAdmitted(`small${between}`, 'v'))
-    let reads = 1
-    for (; reads < 30 && !isAdmitted(`hot${between}`); reads++) admittedOf(between)
-    t.ok(reads < 30, `${reads} reads of the key, with ${between} others between them`)
-  }
-})
-
-void t.test(
-  'cached values of any size are intact, and need at most a quarter more memory than they count for',
-  async () => {
-    const alternating = Array.from({ length: 100 }, (_, at) => (at % 2 === 0 ? 1 : 6_000))
-    const lengths = fc.array(fc.oneof(fc.nat(40), fc.nat(2_000), fc.nat(20_000)), { maxLength: 400, size: 'max' })
-    fc.assert(
-      fc.property(lengths, lengths => {
-        const cache = new RowCache(400_000)
-        const kept = lengths.map((length, at) => versionOf(`k${at}`, at, String(at % 10).repeat(length)))
-        for (const version of kept) cache.put(version)
-        const held = kept.filter(version => cache.get(version.key) === version)
-        const rooms = new Set(held.map(({ bytes }) => bytes))
-        const room = [...rooms].reduce((sum, { length }) => sum + length, 0)
-        const isWhole = held.every(version => text(version.value) === (version.key.at(-1) ?? '').repeat(version.length))
-        // The newest segment, which is a 64th of the cache, may still be empty.
-        return isWhole && room <= 1.25 * cache.bytes + 400_000 / 64
-      }),
-      { examples: [[alternating]] }
-    )
-  }
-)
-
-void t.test('a key that is cached without its value gets none when its segment is trimmed', async t => {
-  const cache = new RowCache(400_000)
-  const dropped = versionOf('dropped', 1, 'own')
-  dropped.dropValue()
-  for (const version of [dropped, versionOf('small', 2, 'another value'), versionOf('large', 3, 'x'.repeat(6_000))])
-    cache.put(version)
-  t.equal(text(cache.get('small')!.bytes), 'another value', 'the segment is trimmed')
-  t.equal(cache.get('dropped'), undefined)
-})
 
 void t.test('keys that are overwritten repeatedly keep few blocks in memory', async t => {
   const table = new StateTable(closed, 1_000_000)

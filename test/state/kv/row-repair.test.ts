@@ -5,7 +5,9 @@ import { type Test, t } from 'tap'
 import type { Done } from '../../../lib/base/env.ts'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { type Command, packCommand } from '../../../lib/protocol/kv/commands.ts'
+import { RowCache } from '../../../lib/state/kv/table/row-cache.ts'
 import { RowRepair } from '../../../lib/state/kv/table/row-repair.ts'
+import { Version } from '../../../lib/state/kv/table/version.ts'
 import type { Replicas } from '../../../lib/state/state-machine.ts'
 import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
@@ -131,7 +133,12 @@ const sound: PartitionCheck = { ranges: [], copied: false, next: null }
 const refused = new StrettoError('UNAVAILABLE', 'the disk refuses to read')
 
 /** A repair over a store whose parts are in the state that `check` gives. */
-function repairOf(check: (row: Buffer) => PartitionCheck, parts: Partial<RowStore> = {}, none = false): RowRepair {
+function repairOf(
+  check: (row: Buffer) => PartitionCheck,
+  parts: Partial<RowStore> = {},
+  none = false,
+  cache = new RowCache(0)
+): RowRepair {
   const store = {
     takeUnreadable: () => Buffer.from('1'),
     check: (row: Buffer, done: Done<PartitionCheck>) => done(null, check(row)),
@@ -140,6 +147,7 @@ function repairOf(check: (row: Buffer) => PartitionCheck, parts: Partial<RowStor
   } as Partial<RowStore> as RowStore
   const repair = new RowRepair({
     store,
+    cache,
     env,
     flushedRevision: () => 1,
     logBase: () => 0,
@@ -148,6 +156,24 @@ function repairOf(check: (row: Buffer) => PartitionCheck, parts: Partial<RowStor
   repair.connect({ none, canReplace: !none, ask: (_request, done) => done(refused, Buffer.alloc(0)) })
   return repair
 }
+
+t.test('a repair that replaces rows clears the cache, unless that may have the last copy of an entry', async t => {
+  const keepsCache = async (part: PartitionCheck, isAlone: boolean): Promise<boolean> => {
+    const cache = new RowCache(100_000)
+    cache.put(new Version('key', 1, 1, 0))
+    await new Promise(resolve => repairOf(() => part, {}, isAlone, cache).run(resolve))
+    return cache.get('key') !== undefined
+  }
+  const lost = (from: Buffer, to: Buffer): PartitionCheck => ({
+    ...sound,
+    ranges: [{ table: 1, from, to, message: 'lost' }]
+  })
+  const history = lost(historyKey('a', 1), historyKey('b', 1))
+  t.notOk(await keepsCache(history, false))
+  t.ok(await keepsCache(history, true), 'there is no other replica')
+  t.ok(await keepsCache(lost(entryKey('a'), entryKey('z')), false), 'the other replicas have refused')
+  t.ok(await keepsCache({ ...sound, copied: true }, false), 'no row has changed')
+})
 
 t.test('the same row is repaired again when its new block is lost too', async t => {
   const repair = repairOf(() => ({ ...sound, copied: true }))

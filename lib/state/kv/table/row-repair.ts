@@ -21,10 +21,12 @@ import { allRows, effectsUpTo, entryKey, entryRange, historyRange } from '../../
 import { checkTwice, type RowStore, storedOnce } from '../../../storage/rows/row-store.ts'
 import type { Replicas, Source } from '../../state-machine.ts'
 import { writeEntry } from './entry-row.ts'
+import type { RowCache } from './row-cache.ts'
 import { Version } from './version.ts'
 
 interface RowRepairParts {
   readonly store: RowStore
+  readonly cache: RowCache
   readonly env: Env
   /** Revision of the last flush. */
   readonly flushedRevision: () => number
@@ -166,13 +168,15 @@ export class RowRepair {
   }
 
   #repairPart(row: Buffer, done: Done<RepairedPart>): void {
-    const { store, env } = this.#parts
+    const { store, cache, env } = this.#parts
     checkTwice(store, env, row, (error, { ranges, copied, next }) => {
       const untouched = { repaired: false, next }
       if (error !== null || (ranges.length === 0 && !copied)) return done(error, untouched)
       const end = (error: Error | null): void => {
         if (error === null) this.#progress = true
         else if (ranges.length > 0) this.#confirmLoss(ranges[0]!)
+        // A cached row may be the last intact copy, so it stays unless other replicas have supplied rows.
+        if (error === null && ranges.length > 0 && this.#replicas?.none === false) cache.clear()
         done(error, { repaired: error === null, next })
       }
       this.#replace(ranges, [], (error, replacements) => {

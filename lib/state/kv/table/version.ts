@@ -35,8 +35,6 @@ export class Version {
    * an open scan reads keep their values: the others are in the log.
    */
   older: Version | null = null
-  /** Read since the cache last evicted a segment. */
-  recentlyRead = false
 
   /** A deletion until `setValue` is called. */
   constructor(key: string, revision: number, index: Index, command: number) {
