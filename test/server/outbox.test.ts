@@ -1,5 +1,6 @@
 // Frames to a client: small ones of a turn share a message, and all arrive in order.
 import { t } from 'tap'
+import { freeBytes } from '../../lib/base/process/free-bytes.ts'
 import type { Link } from '../../lib/network/net.ts'
 import { Outbox } from '../../lib/server/clients/outbox.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
@@ -64,4 +65,20 @@ void t.test('a large frame is sent at once, before the next client gets one, and
   t.same(lengths, [])
   outbox.add(new Uint8Array(50_000))
   t.same(lengths, [10, 50_000])
+})
+
+void t.test('a link may free only the frames that were added for that, and their bytes still count', async t => {
+  const link = { buffered: 0, send: (bytes: Uint8Array, mayFree: boolean) => mayFree && freeBytes(bytes) }
+  const limits = { pauseBytes: 1e9, closeBytes: 1e9, watchBytesMax: 1e9 }
+  const [first, own, shared] = [new Uint8Array(30_000), new Uint8Array(40_000), new Uint8Array(50_000)]
+  const sizes: number[] = []
+  const outbox = new Outbox(env, link as unknown as Link, limits, {
+    ...handler,
+    first: () => [first],
+    sent: bytes => void sizes.push(bytes)
+  })
+  outbox.add(own, true)
+  outbox.add(shared)
+  t.strictSame([first.length, own.length, shared.length], [30_000, 0, 50_000])
+  t.strictSame(sizes, [30_000, 40_000, 30_000, 50_000])
 })

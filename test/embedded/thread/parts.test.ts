@@ -49,6 +49,15 @@ function loadServer(options: ServerOptions, log: NodeLog): Promise<ThreadedServe
   return ThreadedServer.load({ env: realEnv, options, log, createThread: parts => new NodeThread({ ...parts, code }) })
 }
 
+t.test('the node frees only a message that is its own, which arrives whole', async t => {
+  const { node, atClient } = await openLink(t)
+  const [own, shared] = [new Uint8Array(40_000), new Uint8Array(50_000)]
+  node.send(own, true)
+  node.send(shared)
+  await until('both messages', () => atClient.length === 2)
+  t.strictSame([atClient, own.length, shared.length, node.buffered], [[40_000, 50_000], 0, 50_000, 0])
+})
+
 t.test('the node sees what the application has not received, and its close comes last', async t => {
   const { node, atClient, atNode } = await openLink(t)
   node.send(new Uint8Array(8_192).subarray(0, 100))

@@ -115,6 +115,18 @@ export function netSuite(t: Test, name: string, make: () => Promise<NetRig>): vo
     t.equal(far.opened, 0, 'an accepted link is open, and `open` is not called')
   })
 
+  test('messages that may be freed arrive whole behind a full socket, and others stay', async (t, rig, linked) => {
+    const { near, far } = await linked()
+    const contentOf = (at: number): Buffer => Buffer.alloc(at % 4 === 3 ? 100 : 1_000_000, `message ${at}`)
+    const sent = Array.from({ length: 16 }, (_, at) => contentOf(at))
+    const isOwn = (at: number): boolean => at % 4 !== 0
+    for (const [at, bytes] of sent.entries()) far.link!.send(bytes, isOwn(at))
+    t.ok(await rig.until(() => near.messages.length === sent.length))
+    t.ok(near.messages.every((bytes, at) => contentOf(at).equals(bytes)))
+    const isFreed = (at: number): boolean => far.link!.free !== undefined && isOwn(at) && at % 4 !== 3
+    t.ok(await rig.until(() => sent.every(({ length }, at) => (length === 0) === isFreed(at))))
+  })
+
   test('`dial` calls no handler before it returns', async (t, rig) => {
     const near = new LinkRecorder()
     const link = rig.dialling.dial(rig.dialAt(1), near)

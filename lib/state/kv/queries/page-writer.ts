@@ -1,7 +1,6 @@
 // Writes the page of a scan: a msgpack array of the revision and the entries, each as `packEntry` describes it. Entries
 // are copied into the page from where they are on disk or in memory, without an object for each.
 import { assert } from '../../../base/assert.ts'
-import { writeU16, writeU32 } from '../../../base/bytes.ts'
 import type { LeaseId } from '../../../protocol/kv/fields.ts'
 import type { RangeCursor } from '../../../storage/lsm/range-cursor.ts'
 import { userKeyAt } from '../../../storage/rows/row-format.ts'
@@ -9,11 +8,8 @@ import type { EntryPage } from '../table/cursor.ts'
 import { entryAt, entryValueLength, readRowNumber } from '../table/entry-row.ts'
 import { readLeaseIdBytes } from '../table/lease-rows.ts'
 import type { Version } from '../table/version.ts'
+import { endEntry, entryToken, loopBytesMax, token, writeNumber, writeSized, writeText } from './entry-encoding.ts'
 
-const token = { array32: 0xdd, null: 0xc0, bin8: 0xc4, u8: 0xcc, f64: 0xcb }
-/** An array of six values; one with a large lease id has a seventh. */
-const entryToken = 0x96
-const shortTextToken = 0xa0
 const arrayHeaderBytes = 5
 /** Free bytes before the page, for the header of the frame that carries it. */
 export const reservedBytes = 16
@@ -24,8 +20,6 @@ const entryBytesMax = 1 + 5 + 5 + 4 * 9 + 1 + 20
 const headerBytes = reservedBytes + arrayHeaderBytes + 9
 /** Space for the first entries where their number is unknown. */
 const firstBytes = 16_384
-/** Up to this length a loop is faster than the copy of a view. */
-const loopBytesMax = 32
 
 interface PageOptions {
   /** The first entry may be larger. */
@@ -143,14 +137,7 @@ export class PageWriter implements EntryPage {
     at = writeNumber(bytes, at, createRevision)
     at = writeNumber(bytes, at, modRevision)
     at = writeNumber(bytes, at, version)
-    at = writeNumber(bytes, at, Number(leaseId))
-    if (typeof leaseId === 'string') {
-      bytes[this.#at] = entryToken + 1
-      bytes[at++] = shortTextToken | leaseId.length
-      writeText(bytes, at, leaseId)
-      at += leaseId.length
-    }
-    this.#at = at
+    this.#at = endEntry(bytes, this.#at, at, leaseId)
   }
 
   #copy(from: Uint8Array, start: number, length: number, at: number): void {
@@ -177,39 +164,4 @@ export class PageWriter implements EntryPage {
     larger.set(this.#bytes.subarray(0, this.#at))
     this.#bytes = larger
   }
-}
-
-/**
- * Writes a length or an integer below 2^32 after its token, which is this one or one of the next
- * two, and gives the end.
- */
-function writeSized(bytes: Uint8Array, at: number, shortest: number, value: number): number {
-  if (value < 0x100) {
-    bytes[at] = shortest
-    bytes[at + 1] = value
-    return at + 2
-  }
-  if (value < 0x1_0000) {
-    bytes[at] = shortest + 1
-    writeU16(bytes, at + 1, value)
-    return at + 3
-  }
-  bytes[at] = shortest + 2
-  writeU32(bytes, at + 1, value)
-  return at + 5
-}
-
-function writeNumber(bytes: Buffer, at: number, value: number): number {
-  if (value >= 0x1_0000_0000) {
-    bytes[at] = token.f64
-    return bytes.writeDoubleBE(value, at + 1)
-  }
-  if (value >= 0x80) return writeSized(bytes, at, token.u8, value)
-  bytes[at] = value
-  return at + 1
-}
-
-function writeText(bytes: Buffer, at: number, text: string): void {
-  if (text.length > loopBytesMax) bytes.write(text, at, 'latin1')
-  else for (let offset = 0; offset < text.length; offset++) bytes[at + offset] = text.charCodeAt(offset)
 }
