@@ -37,9 +37,14 @@ export function noticeRollback(
   index: number,
   revision: number
 ): void {
-  if (before.seenEpoch !== client.seenEpoch || (index >= before.seenIndex && revision >= before.seenRevision)) return
+  if (before.seenEpoch !== client.seenEpoch || !isBehind(before, index, revision)) return
   resetSeen(client, index, revision)
   client.rolledBack()
+}
+
+/** Whether a state with this index and revision lacks something that the client has seen. */
+export function isBehind(seen: SeenState, index: number, revision: number): boolean {
+  return index < seen.seenIndex || revision < seen.seenRevision
 }
 
 export function recordSeenIndex(state: SeenState, index: number): void {
