@@ -1,7 +1,7 @@
 // A directory of a user: the packed project, with packages from the registry beside it.
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -12,7 +12,9 @@ export class UserDirectory {
   /** @param packages such as `next@16` */
   constructor(...packages) {
     process.on('exit', () => rmSync(this.path, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 }))
-    this.tarball = this.run(process.execPath, ['test/helpers/package/pack.mjs'], process.cwd())
+    // The commands of the manual look for stretto-*.tgz.
+    this.tarball = join(this.path, 'stretto-packed.tgz')
+    copyFileSync(this.run(process.execPath, ['test/helpers/package/pack.mjs'], process.cwd()), this.tarball)
     this.write('package.json', '{ "private": true }')
     this.run('npm', ['install', '--no-audit', '--no-fund', this.tarball, ...packages])
   }
