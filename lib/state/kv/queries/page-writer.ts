@@ -2,13 +2,14 @@
 // are copied into the page from where they are on disk or in memory, without an object for each.
 import { assert } from '../../../base/assert.ts'
 import type { LeaseId } from '../../../protocol/kv/fields.ts'
+import { loopBytesMax, token, writeNumber, writeSized, writeText } from '../../../protocol/msgpack-tokens.ts'
 import type { RangeCursor } from '../../../storage/lsm/range-cursor.ts'
 import { userKeyAt } from '../../../storage/rows/row-format.ts'
 import type { EntryPage } from '../table/cursor.ts'
 import { entryAt, entryValueLength, readRowNumber } from '../table/entry-row.ts'
 import { readLeaseIdBytes } from '../table/lease-rows.ts'
 import type { Version } from '../table/version.ts'
-import { endEntry, entryToken, loopBytesMax, token, writeNumber, writeSized, writeText } from './entry-encoding.ts'
+import { endEntry, entryToken } from './entry-encoding.ts'
 
 const arrayHeaderBytes = 5
 /** Free bytes before the page, for the header of the frame that carries it. */
