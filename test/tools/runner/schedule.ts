@@ -45,9 +45,14 @@ export function casesOfDay<T>(cases: readonly T[], day: number): T[] {
 /** Divides the jobs into `parts` of about the same duration, and returns one of them, counted from 0. */
 export function partOf(jobs: readonly string[], part: number, parts: number, durations: Durations): string[] {
   const all = Array.from({ length: parts }, () => ({ seconds: 0, jobs: new Set<string>() }))
-  for (const job of jobs.toSorted((a, b) => durationOf(b, durations).seconds - durationOf(a, durations).seconds)) {
+  // A job that keeps several CPUs busy takes the place of several others.
+  const secondsOf = (job: string): number => {
+    const { seconds, cpuSeconds } = durationOf(job, durations)
+    return Math.max(seconds, cpuSeconds)
+  }
+  for (const job of jobs.toSorted((a, b) => secondsOf(b) - secondsOf(a))) {
     const shortest = all.reduce((one, other) => (other.seconds < one.seconds ? other : one))
-    shortest.seconds += durationOf(job, durations).seconds
+    shortest.seconds += secondsOf(job)
     shortest.jobs.add(job)
   }
   return jobs.filter(job => all[part]!.jobs.has(job))
