@@ -32,6 +32,8 @@ interface Story {
   /** How many new calls wait at each expiry, and the time that they have left. */
   readonly waiting?: number
   readonly leftMs?: number
+  /** How many of them have begun their turn. */
+  readonly begun?: number
   /** The share of its timeout for which an expired call has waited. */
   readonly waited?: number
   readonly pause?: readonly [from: number, to: number]
@@ -40,7 +42,7 @@ interface Story {
 const lasting = [[1_000], [1_250], [1_500]] as const
 
 /** By default, the story ends with the beginning of an overload, after 100 served calls in each timeout. */
-function play({ expiries = lasting, waiting = 200, leftMs = 1_000, waited = 1, pause }: Story = {}): Line {
+function play({ expiries = lasting, waiting = 200, leftMs = 1_000, begun = 0, waited = 1, pause }: Story = {}): Line {
   const line = new Line()
   const { backlog } = line
   const expiring = new Map<number, BacklogPlace>()
@@ -53,6 +55,7 @@ function play({ expiries = lasting, waiting = 200, leftMs = 1_000, waited = 1, p
     for (const place of others) backlog.leave(place, 'cancelled')
     line.shed = 0
     others = line.join(waiting, { timeoutMs: 1_000, deadline: line.now + leftMs })
+    for (const place of others.slice(0, begun)) backlog.begin(place)
     backlog.leave(expiring.get(line.now)!, 'expired')
     if (line.now === expiries.at(-1)![0]) return line
   }
@@ -91,6 +94,14 @@ t.test('an overload begins and refuses calls although every turn since the first
 
 t.test('an overload keeps the calls that it can serve in half of their time, and at least three', async t => {
   t.strictSame([play().backlog.length, play({ leftMs: 200 }).backlog.length], [50, 3])
+})
+
+t.test('an overload judges by the pace before the wasted turns', async t => {
+  t.equal(play({ pause: [1_000, Infinity] }).backlog.length, play().backlog.length)
+})
+
+t.test('an overload keeps three calls beside those that have begun', async t => {
+  t.equal(play({ leftMs: 200, begun: 10 }).backlog.length, 13)
 })
 
 t.test('during an overload, a single expiry sheds again', async t => {
