@@ -20,6 +20,8 @@ export type StoreJob = Omit<LoadJob, 'pids' | 'seed'>
 /** A single caller and many callers use different code, so both have half of a warm-up. */
 const warmUpCallers = [64, 1]
 const warmedKeysMax = 1_000_000
+/** A warm-up is renewed for this share of the time since its end. */
+const renewalShare = 1 / 10
 const logFillBytesInFlight = 4_194_304
 
 export class KeyValueStore implements System {
@@ -28,6 +30,8 @@ export class KeyValueStore implements System {
   readonly #servers: Servers | null
   /** How long each operation has been warmed up. */
   readonly #warmUpMs = new Map<string, number>()
+  /** Null once the last warm-up has been renewed. */
+  #warmedAt: number | null = null
   #turns = 0
 
   constructor(description: string, load: Load, servers: Servers | null) {
@@ -75,6 +79,15 @@ export class KeyValueStore implements System {
     const durationMs = totalMs / warmUpCallers.length
     for (const inFlight of warmUpCallers) await this.run({ ...job, pace: { inFlight }, leadInMs: 0, durationMs })
     this.#warmUpMs.set(warmUpKeyOf(job), totalMs)
+    this.#warmedAt = performance.now()
+  }
+
+  /** A system waits while the later ones are filled, and can lose its page cache meanwhile. */
+  async renewWarmUp(job: StoreJob): Promise<void> {
+    if (this.#warmedAt === null) return
+    const durationMs = Math.floor(renewalShare * (performance.now() - this.#warmedAt))
+    this.#warmedAt = null
+    if (durationMs >= job.durationMs) await this.run({ ...job, leadInMs: 0, durationMs })
   }
 
   async chooseRoute(job: StoreJob): Promise<void> {

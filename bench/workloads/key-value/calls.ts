@@ -22,9 +22,12 @@ export function checkedPut(options?: { readonly ttl: '30m' }) {
   }
 }
 
-/** The keys are built once, because the load generator must not be the bottleneck. */
-function keysOf({ keys }: StoreSize): string[] {
-  return Array.from({ length: keys }, (_, number) => numberedKey(number))
+/** All turns share these keys, because collecting a million new ones would make the load generator the bottleneck. */
+const builtKeys: string[] = []
+
+function keysOf({ keys }: StoreSize): readonly string[] {
+  while (builtKeys.length < keys) builtKeys.push(numberedKey(builtKeys.length))
+  return builtKeys
 }
 
 function puts(options?: Parameters<typeof checkedPut>[0]): Operation['createCall'] {

@@ -60,6 +60,7 @@ export function loadCase(settings: Settings, shape: LoadShape, isFirst = true) {
     },
     async measure(store, turn): Promise<Sample> {
       const job = jobOf(settings, shape, turn)
+      await store.renewWarmUp(job)
       // The best route depends on the delay, which is off during `prepare`.
       if (turn.round === 0) await store.chooseRoute(job)
       const sample = await store.run(job)
