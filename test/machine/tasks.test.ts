@@ -321,6 +321,15 @@ for (const waitsAgain of [false, true]) {
   })
 }
 
+t.test('a block is also noticed after another handler has ended', async t => {
+  const { leader } = setUpAsynchronous(true)
+  leader.call('add', 'mail')
+  leader.advance(50)
+  leader.call('add', 'report')
+  leader.advance(50_000)
+  t.match(leader.warnings[0], { cause: 'slow', name: 'report' })
+})
+
 t.test('a block with another cause suspends no effect that a successor ends', async t => {
   const { leader, ended, otherHost } = setUpAsynchronous()
   const { host } = leader
