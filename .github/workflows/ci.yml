@@ -47,7 +47,7 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      # npm 10 builds dist/ again for `npm pack --ignore-scripts`, while other tests use it.
+      # The jobs that install the package are tested only with this version.
       - run: npm install --global npm@11
       # The image lacks these. Without them, the tests of the recipes and of deploy/ are skipped.
       - run: .ci/debian iproute2:ip systemd:systemd-analyze

@@ -9,7 +9,10 @@ const { prepare } = JSON.parse(readFileSync(new URL('../../../package.json', imp
 for (const [command, isBuilt, builds] of [
   ['exec', true, false],
   ['exec', false, true],
-  ['ci', true, true]
+  ['ci', true, true],
+  ['pack', true, true],
+  ['pack --ignore-scripts', true, false],
+  ['run --ignore-scripts', true, true]
 ] as const) {
   t.test(
     `npm ${command} ${builds ? 'builds' : 'does not build'} a clone ${isBuilt ? 'with' : 'without'} dist`,
@@ -22,7 +25,13 @@ for (const [command, isBuilt, builds] of [
       })
       execSync(prepare, {
         cwd,
-        env: { PATH: process.env['PATH'], HOME: cwd, npm_command: command, npm_config_update_notifier: 'false' }
+        env: {
+          PATH: process.env['PATH'],
+          HOME: cwd,
+          npm_command: command.split(' ')[0],
+          npm_config_ignore_scripts: command.endsWith('--ignore-scripts') ? 'true' : undefined,
+          npm_config_update_notifier: 'false'
+        }
       })
       t.equal(existsSync(join(cwd, 'built')), builds)
     }
