@@ -2,6 +2,7 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { t } from 'tap'
+import { quotedForShell } from '../../bin/support/output/print.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 import { NodeWithUsers } from '../helpers/cluster/node-with-users.ts'
 
@@ -13,7 +14,7 @@ t.test('the password is asked for before a value or a transaction is typed', asy
   }
   const harness = await NodeWithUsers.start(t)
   const type = async (args: string, text: string): Promise<unknown> => {
-    const command = `'${process.execPath}' '${builtProgram}' ${args} --user eve --endpoints ${harness.address}`
+    const command = `${quotedForShell(process.execPath)} ${quotedForShell(builtProgram)} ${args} --user eve --endpoints ${harness.address}`
     const terminal = spawn('script', ['-qefc', command, '/dev/null'], { stdio: 'pipe' })
     t.teardown(() => terminal.kill('SIGKILL'))
     let out = ''

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Test, t } from 'tap'
 import { launcherFile } from '../../bin/launcher.ts'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
+import { quotedForShell } from '../../bin/support/output/print.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 import { NodeProcess } from '../helpers/cluster/real-cluster.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
@@ -29,7 +30,7 @@ t.test('commands of clients', async t => {
   await t.test('a slow pipe gets the whole value, and a closed pipe is no error', async t => {
     const value = 'x'.repeat(1_000_000)
     t.equal((await runCli(['put', 'big', '-', ...end], { input: value })).code, 0)
-    const get = `'${process.execPath}' '${builtProgram}' get big -o value --endpoints ${address}`
+    const get = `${quotedForShell(process.execPath)} ${quotedForShell(builtProgram)} get big -o value --endpoints ${address}`
     const text = execFileSync('sh', ['-c', `{ ${get}; echo " $?" >&2; } | { sleep 0.3; wc -c; }`], { encoding: 'utf8' })
     t.equal(Number(text), value.length + 1)
     const early = spawn('sh', ['-c', `{ ${get}; echo "code $?" >&2; } | head -c 1`], {
@@ -42,7 +43,7 @@ t.test('commands of clients', async t => {
   })
 
   await t.test('a backup can be written to and read from a pipe', async t => {
-    const stretto = `'${process.execPath}' '${builtProgram}'`
+    const stretto = `${quotedForShell(process.execPath)} ${quotedForShell(builtProgram)}`
     const pipe = `${stretto} snapshot save - --endpoints ${address} | ${stretto} snapshot verify -`
     t.match(JSON.parse(execFileSync('sh', ['-c', pipe], { encoding: 'utf8' })), { file: '-', keys: 1 })
   })
@@ -77,7 +78,7 @@ t.test('commands of clients', async t => {
       const programs = t.testdir({ sh: t.fixture('symlink', '/bin/sh'), sleep: t.fixture('symlink', '/bin/sleep') })
       const onTerminal = (script: string): string[] => {
         const words = [process.execPath, builtProgram, 'lock', 'terminal', ...end, '--', 'sh', '-c', script]
-        const command = `PATH='${programs}' exec ${words.map(word => `'${word}'`).join(' ')}`
+        const command = `PATH=${quotedForShell(programs)} exec ${words.map(quotedForShell).join(' ')}`
         return ['-qec', command, '/dev/null']
       }
       const out = execFileSync('script', onTerminal('(trap "" HUP; exec sleep 300) & echo "pid $!"'), {
@@ -122,7 +123,7 @@ t.test('commands of clients', async t => {
 
 t.test('output that cannot be written is an error', { skip: existsSync('/dev/full') ? false : 'Linux' }, t => {
   const run = (command: string, limit = 'unlimited') => {
-    const script = `ulimit -f ${limit}; '${process.execPath}' '${launcherFile}' ${command}`
+    const script = `ulimit -f ${limit}; ${quotedForShell(process.execPath)} ${quotedForShell(launcherFile)} ${command}`
     const { status, stderr } = spawnSync('sh', ['-c', script], { encoding: 'utf8' })
     return { status, stderr }
   }
@@ -133,7 +134,11 @@ t.test('output that cannot be written is an error', { skip: existsSync('/dev/ful
   t.match(run('--help > /dev/full'), failed('ENOSPC'))
   t.match(run('completion bash > /dev/full'), failed('ENOSPC'), 'of a command that writes once, at its end')
   // The limit cuts the only write, as a disk does that becomes full.
-  t.match(run(`completion bash > '${join(t.testdir({}), 'cut')}'`, '1'), failed('EFBIG'), 'of which a part was written')
+  t.match(
+    run(`completion bash > ${quotedForShell(join(t.testdir({}), 'cut'))}`, '1'),
+    failed('EFBIG'),
+    'of which a part was written'
+  )
   t.end()
 })
 
@@ -174,7 +179,7 @@ t.test('a node on a terminal', { skip: hasScript ? false : 'needs the program sc
   const [port] = await freePorts(1)
   const address = `127.0.0.1:${port}`
   const words = [process.execPath, builtProgram, 'start', '--listen', address, '--ballast', '0', '--data-dir']
-  const command = [...words, join(t.testdir({}), 'n1')].map(word => `'${word}'`).join(' ')
+  const command = [...words, join(t.testdir({}), 'n1')].map(quotedForShell).join(' ')
   const terminal = spawn('script', ['-qfc', `exec ${command}`, '/dev/null'], { stdio: 'pipe' })
   t.teardown(() => terminal.kill('SIGKILL'))
   let out = ''
@@ -196,7 +201,7 @@ t.test('a node on a terminal', { skip: hasScript ? false : 'needs the program sc
 t.test('a cluster on a paused terminal restarts its nodes', { skip: hasScript ? false : 'needs script' }, async t => {
   const [port] = await freePorts(1)
   const options = ['--nodes', '1', '--base-port', String(port), '--restart', '--data-dir', join(t.testdir({}), 'c')]
-  const command = [process.execPath, builtProgram, 'cluster', ...options].map(word => `'${word}'`).join(' ')
+  const command = [process.execPath, builtProgram, 'cluster', ...options].map(quotedForShell).join(' ')
   const terminal = spawn('script', ['-qfc', `exec ${command}`, '/dev/null'], { stdio: 'pipe' })
   t.teardown(() => terminal.kill('SIGKILL'))
   let out = ''

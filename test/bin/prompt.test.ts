@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { complete, splitWords } from '../../bin/prompt.ts'
+import { quotedForShell } from '../../bin/support/output/print.ts'
 import { packageVersion } from '../../lib/node/package-version.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 
@@ -42,10 +43,14 @@ t.test('a session', async t => {
   }
   const home = t.testdir({})
   const env = { ...process.env, HOME: home }
-  const terminal = spawn('script', ['-qefc', `'${process.execPath}' '${builtProgram}'`, '/dev/null'], {
-    env,
-    stdio: 'pipe'
-  })
+  const terminal = spawn(
+    'script',
+    ['-qefc', `${quotedForShell(process.execPath)} ${quotedForShell(builtProgram)}`, '/dev/null'],
+    {
+      env,
+      stdio: 'pipe'
+    }
+  )
   t.teardown(() => terminal.kill('SIGKILL'))
   let out = ''
   terminal.stdout.setEncoding('utf8').on('data', (text: string) => (out += text))

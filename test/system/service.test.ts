@@ -55,7 +55,7 @@ t.test('a node whose data have vanished ends with an exit code of its own, and o
   await node.printed(/"event":"ready"/)
   rmSync(dataDir, { recursive: true })
   t.equal(await node.ended(), exitCode.dataVanished)
-  t.match(node.err, new RegExp(`^stretto start: ${dataDir} has vanished while the node was running: .*\\n$`))
+  t.match(node.err.replace(dataDir, 'DIR'), /^stretto start: DIR has vanished while the node was running: .*\n$/)
 })
 
 t.test('a local cluster does not restart nodes without their data', async t => {

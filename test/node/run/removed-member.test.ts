@@ -20,7 +20,8 @@ t.test('a node with entries that its cluster has lost keeps them, and is not sta
   t.equal(errorAtEnd(directory, fault), fault)
   for (const loss of [new CommittedEntriesLost('truncated'), new OpenError('diverged', 'does not continue')]) {
     const error = errorAtEnd(directory, loss)
-    t.match(error, { code: 'CORRUPT', message: new RegExp(`Keep ${directory}.*stretto recover`) })
+    t.match(error, { code: 'CORRUPT', message: `Keep ${directory}` })
+    t.match(error.message, 'stretto recover')
     const start = toPromise(done => new FileDataDirectory(directory).prepare(done))
     await t.rejects(start, { name: 'UsageError', message: error.message })
   }
