@@ -113,6 +113,20 @@ t.test('a compaction on request waits for the continuous backup, but not one for
   t.equal(harness.log.base.index, 75)
 })
 
+t.test('the new base has the membership of its own index, whichever changes follow it', async t => {
+  const blocks = fc.integer({ min: 1, max: 4 })
+  const property = fc.property(blocks, blocks, blocks, (released, flushed, uncommitted) => {
+    const harness = new Harness()
+    harness.raft.membershipAt = index => ({ ...harness.raft.status.membership, wantedVoters: index })
+    harness.append(released + flushed + uncommitted)
+    harness.released = 3 * released
+    harness.flushed(3 * (released + flushed))
+    const { index, membership } = harness.log.base
+    return index === harness.released && membership.wantedVoters === index
+  })
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 10 }))
+})
+
 t.test('a log above its limit is compacted to three quarters of it, at the end of a block', async t => {
   const harness = new Harness()
   harness.append(20)

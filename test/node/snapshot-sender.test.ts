@@ -1,4 +1,5 @@
 // The leader's side of a snapshot transfer: how long the log is kept for it, and what a silent follower still gets.
+import assert from 'node:assert/strict'
 import { t } from 'tap'
 import { writeU64 } from '../../lib/base/bytes.ts'
 import { StrettoError } from '../../lib/base/errors.ts'
@@ -33,7 +34,10 @@ class Leader {
   /** Where the offered snapshots end. */
   readonly offered: Index[] = []
   readonly raft = Object.assign(new FakeRaft(), {
-    snapshotMessage: (_peer: MemberKey, { last }: SnapshotMeta): Envelope => {
+    // Each index has another membership.
+    membershipAt: (index: Index) => ({ ...initialLogStart(bootstrapResult).membership, wantedVoters: index }),
+    snapshotMessage: (_peer: MemberKey, { last, membership }: SnapshotMeta): Envelope => {
+      assert.equal(membership.wantedVoters, last.index, 'a snapshot has the membership of its last index')
       this.offered.push(last.index)
       return {} as Envelope
     }

@@ -16,6 +16,8 @@ interface Case {
   readonly writes: readonly number[]
   /** The leader keeps an early snapshot for a node that is absent only briefly, so changes follow its state. */
   readonly absentMs: number
+  /** A snapshot has the flushed state, which contains the changes only after a pause. */
+  readonly pauseMs: number
   /** The outcome of a change that is pending during the transfer. */
   readonly pending: 'none' | 'committed' | 'lost'
 }
@@ -26,6 +28,7 @@ const caseArbitrary: fc.Arbitrary<Case> = fc.record({
   recentLogRecords: fc.constantFrom(0, 1, 2, 4, 8, 100),
   writes: fc.array(fc.nat(3), { maxLength: 3 }),
   absentMs: fc.constantFrom(0, 2_000, 2_000),
+  pauseMs: fc.constantFrom(0, 1_000),
   pending: fc.constantFrom('none', 'committed', 'lost')
 })
 
@@ -35,6 +38,7 @@ async function transferSnapshot({
   recentLogRecords,
   writes,
   absentMs,
+  pauseMs,
   pending
 }: Case): Promise<void> {
   const scene = new Scenario({ seed, nodes: 5, ...(isKeyValue && { machine: keyValueMachines }) })
@@ -61,6 +65,7 @@ async function transferSnapshot({
     for (let left = count; left > 0; left--) await write()
   }
   await scene.awaitConvergence([leader, ...rest])
+  await scene.pass(pauseMs)
   const committed = configurationOf(leader)
 
   leader.limits.recentLogRecords = recentLogRecords
@@ -83,6 +88,11 @@ async function transferSnapshot({
   await scene.awaitConvergence(running)
   assert.equal(configurationOf(absent), configurationOf(next))
 }
+
+t.test('a snapshot has the right membership with changes both within its recent log and after it', async t => {
+  const changes = { writes: [2, 2], pauseMs: 1_000, pending: 'lost' } as const
+  await t.resolves(transferSnapshot({ seed: 1, isKeyValue: false, recentLogRecords: 100, absentMs: 2_000, ...changes }))
+})
 
 t.test('a node that installs a snapshot gets the committed memberships, and no other', async t => {
   const property = fc.asyncProperty(caseArbitrary, transferSnapshot)

@@ -4,35 +4,42 @@ import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { t } from 'tap'
 import type { Done } from '../../../lib/base/env.ts'
-import type { ChainedLogId, HardState } from '../../../lib/raft/types.ts'
+import { type ChainedLogId, type HardState, unknownLogId } from '../../../lib/raft/types.ts'
 import type { LevelLog } from '../../../lib/storage/log/level-log.ts'
+import { type MetadataStore, openMetadata } from '../../../lib/storage/log/metadata/metadata-store.ts'
 import { dailySeeds } from '../../helpers/daily.ts'
-import { chainOf, endOf, persist } from '../../helpers/log/log-blocks.ts'
+import { chainOf, endOf, identity, persist } from '../../helpers/log/log-blocks.ts'
 import { SimDiskHarness } from '../../helpers/log/sim-disk-harness.ts'
 
 interface Change {
   readonly kind: 'append' | 'term' | 'vote' | 'truncate' | 'compact' | 'snapshot'
   readonly removed: number
   readonly appended: number
+  /** With this change, a leader completes a log that was corrupt. */
+  readonly completes: boolean
 }
 
 const changeArbitrary: fc.Arbitrary<Change> = fc.record({
   kind: fc.constantFrom('append', 'term', 'vote', 'vote', 'truncate', 'truncate', 'truncate', 'compact', 'snapshot'),
   removed: fc.integer({ min: 1, max: 3 }),
-  appended: fc.nat(2)
+  appended: fc.nat(2),
+  completes: fc.boolean()
 })
 
 /** Makes changes without waiting for them, and records the expected content after each. */
 class Writer {
-  readonly states: { readonly hardState: HardState; readonly bounds: readonly number[] }[] = []
+  readonly states: { readonly hardState: HardState; readonly bounds: readonly number[]; readonly isIntact: boolean }[] =
+    []
   /** The position in `states` of the last change that the log has reported as durable. */
   reported = 0
   readonly #log: LevelLog
   #hardState: HardState = { term: 0, vote: null }
   /** The base, and the end of each block. */
   #ends: ChainedLogId[]
+  #isIntact: boolean
 
-  constructor(log: LevelLog) {
+  constructor(log: LevelLog, isIntact: boolean) {
+    this.#isIntact = isIntact
     this.#log = log
     this.#ends = [log.tail]
     this.#record()
@@ -42,7 +49,7 @@ class Writer {
     return this.reported === this.states.length - 1
   }
 
-  make({ kind, removed, appended }: Change): void {
+  make({ kind, removed, appended, completes }: Change): void {
     const count = Math.min(removed, this.#ends.length - 1)
     if (kind === 'compact') return this.#advanceBase(this.#ends.slice(count))
     const staysInTerm = kind === 'append' || (kind === 'vote' && this.#hardState.vote === null)
@@ -54,7 +61,9 @@ class Writer {
     const blocks = chainOf(tail, term, appended)
     this.#ends.push(...blocks.map(endOf))
     const truncateAfter = kind === 'truncate' ? tail.index : null
-    this.#log.write(persist({ hardState, truncateAfter, blocks }), this.#record())
+    const markIntact = completes && !this.#isIntact
+    this.#isIntact ||= completes
+    this.#log.write(persist({ hardState, truncateAfter, blocks, markIntact }), this.#record())
     if (kind === 'snapshot') this.#advanceBase([{ index: this.#ends[count]!.index + 1, term, chain: term }])
   }
 
@@ -65,7 +74,11 @@ class Writer {
 
   #record(): Done {
     const position = this.states.length
-    this.states.push({ hardState: this.#hardState, bounds: [this.#ends[0]!.chain, this.#ends.at(-1)!.chain] })
+    this.states.push({
+      hardState: this.#hardState,
+      bounds: [this.#ends[0]!.chain, this.#ends.at(-1)!.chain],
+      isIntact: this.#isIntact
+    })
     return error => {
       assert.ifError(error)
       assert.equal(++this.reported, position, 'changes are reported in order')
@@ -78,20 +91,32 @@ function checkDurableContent({ disk }: SimDiskHarness, { states, reported }: Wri
   const copy = new SimDiskHarness(1)
   copy.disk.copyFrom(disk)
   const { base, tail, restored, warnings } = copy.openLog().opened
-  assert.deepEqual(warnings, [])
-  const allowed = states.slice(reported)
+  if (states[reported]!.isIntact) assert.deepEqual(warnings, [])
+  const allowed = states.slice(reported).filter(({ isIntact }) => isIntact || !restored.logIntact)
   const position = allowed.findIndex(({ bounds }) => isDeepStrictEqual(bounds, [base.chain, tail.chain]))
   assert.ok(position >= 0, 'the blocks are those of the last reported change, or of a later one')
   const isCurrent = allowed.slice(position).some(({ hardState }) => isDeepStrictEqual(hardState, restored.hardState))
   assert.ok(isCurrent, 'term and vote are at least as recent as the blocks')
 }
 
+/** Makes the log one that may have lost acknowledged entries. */
+function distrustLog(harness: SimDiskHarness): void {
+  const { log } = harness.openLog()
+  harness.call<void>(done => log.close(done))
+  const env = harness.time.env('n1')
+  const slots = harness.disk.mount(env).metadataSlots()
+  const store = harness.call<MetadataStore>(done => openMetadata(slots, env, identity, done))
+  harness.call<void>(done => store.save({ acknowledged: unknownLogId }, done))
+  harness.call<void>(done => store.close(done))
+}
+
 t.test('each reported term, vote and block survives a power failure at any moment of a group commit', async t => {
   const bursts = fc.array(fc.array(changeArbitrary, { minLength: 1, maxLength: 6 }), { minLength: 1, maxLength: 3 })
-  const property = fc.property(fc.noShrink(fc.nat()), bursts, (seed, bursts) => {
+  const property = fc.property(fc.noShrink(fc.nat()), fc.boolean(), bursts, (seed, isIntact, bursts) => {
     const harness = new SimDiskHarness(seed)
-    const writer = new Writer(harness.openLog().log)
-    for (const burst of [[{ kind: 'term', removed: 0, appended: 6 } as const], ...bursts]) {
+    if (!isIntact) distrustLog(harness)
+    const writer = new Writer(harness.openLog().log, isIntact)
+    for (const burst of [[{ kind: 'term', removed: 0, appended: 6, completes: false } as const], ...bursts]) {
       for (const change of burst) writer.make(change)
       harness.time.until(() => {
         checkDurableContent(harness, writer)
