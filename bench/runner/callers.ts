@@ -21,7 +21,7 @@ export type MeasuredCall<Client> = (client: Client) => Promise<unknown>
 /** Unlike a failed call, a wrong answer ends the run, even during a warm-up. */
 export class WrongAnswer extends Error {}
 
-export const timelineStepMs = 50
+const timelineStepMs = 50
 const reportedPercentiles = [1, 5, 10, 25, 50, 75, 90, 95, 99, 99.5, 99.9, 99.95, 99.99]
 /** A call that fails immediately would otherwise keep a closed loop from ever yielding to the timers. */
 const failurePauseMs = 2

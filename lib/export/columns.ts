@@ -5,7 +5,7 @@ import { UsageError } from '../base/usage-error.ts'
 import { WrittenNumber } from './exact-json.ts'
 
 /** `utc` is a date whose times are in UTC unless they name a zone. `[]` marks an array as PostgreSQL writes it. */
-export const typeNames = ['text', 'number', 'boolean', 'date', 'utc', 'json', 'text[]', 'number[]'] as const
+const typeNames = ['text', 'number', 'boolean', 'date', 'utc', 'json', 'text[]', 'number[]'] as const
 export type TypeName = (typeof typeNames)[number]
 
 export interface ColumnType {

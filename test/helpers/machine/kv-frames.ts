@@ -17,7 +17,7 @@ export function commandFrame(...commands: MsgpackValue[]): Uint8Array {
   return frame
 }
 
-export function questionOf(body: Uint8Array, terms: Partial<QueryFrame> = {}): QueryFrame {
+function questionOf(body: Uint8Array, terms: Partial<QueryFrame> = {}): QueryFrame {
   const plain = { scan: false, number: 1, consistency: 'linearizable', timeoutMs: 0 } as const
   return { ...plain, leastIndex: 0, leastRevision: 0, maxAgeMs: 0, body, ...terms }
 }

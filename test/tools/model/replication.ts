@@ -74,7 +74,7 @@ export function commit(state: State, name: string, index: number): Next {
 }
 
 /** `isOwnCounted`: the leader has the entries on its own disk. */
-export function isReplicated(state: State, leader: string, index: number, isOwnCounted: boolean): boolean {
+function isReplicated(state: State, leader: string, index: number, isOwnCounted: boolean): boolean {
   const { term, log } = state.nodes[leader]!
   const { acknowledged } = leadershipOf(state, term)
   return hasQuorum(log.membership, name => {

@@ -430,7 +430,7 @@ async function removeAndHeal(history: BackupHistory, isRemoved: (name: string) =
   await history.awaitRestorable()
 }
 
-export const allEpisodes = Object.keys(episodes) as readonly Episode[]
+const allEpisodes = Object.keys(episodes) as readonly Episode[]
 const keyEpisodes: readonly Episode[] = ['changeOfKey', 'wrongKey', 'alteredObject', 'alteredObject']
 
 /** @throws Violation */
