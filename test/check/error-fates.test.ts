@@ -1,9 +1,10 @@
 // Errors whose code does not imply whether the request was applied need an explicit fate.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { errorCodes, StrettoError } from '../../lib/base/errors.ts'
+import { visiblePathsUnder } from '../helpers/portable-paths.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -20,7 +21,7 @@ t.test('the library always sets the fate of such errors', async t => {
   const isOpen = (code: string): boolean => !errorCodes.some(known => known === code && fateAlone(known) !== 'unknown')
   let count = 0
   const files = ['lib', 'bin'].flatMap(directory => {
-    return readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map(name => join(directory, name))
+    return visiblePathsUnder(join(root, directory)).map(name => join(directory, name))
   })
   for (const path of files.filter(name => name.endsWith('.ts'))) {
     const text = readFileSync(join(root, path), 'utf8')

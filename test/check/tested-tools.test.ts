@@ -1,6 +1,7 @@
 // Each runtime, package manager, bundler and framework that the manual names has a job that tries it.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { t } from 'tap'
+import { visiblePathsUnder } from '../helpers/portable-paths.ts'
 import { commands, testFiles } from '../tools/runner/suites.ts'
 
 const root = new URL('../../', import.meta.url)
@@ -23,7 +24,7 @@ function names(text: string, tool: string, flags = ''): boolean {
 }
 
 t.test('the table of tested tools has every tool that the manual names', async t => {
-  const pages = readdirSync(new URL('docs', root), { recursive: true, encoding: 'utf8' })
+  const pages = visiblePathsUnder(new URL('docs', root))
     .filter(name => name.endsWith('.md') && !name.startsWith('internals'))
     .map(name => `docs/${name}`)
   const manual = ['README.md', 'examples/README.md', ...pages].map(textOf).join('\n')

@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
-import { pathsUnder } from '../helpers/portable-paths.ts'
+import { visiblePathsUnder } from '../helpers/portable-paths.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const pages = pathsUnder(join(root, 'docs'))
+const pages = visiblePathsUnder(join(root, 'docs'))
   .filter(name => name.endsWith('.md'))
   .map(name => `docs/${name}`)
   .concat('README.md', 'examples/bullmq/README.md')

@@ -14,3 +14,8 @@ export function relativePath(from: string, to: string): string {
 export function pathsUnder(directory: string | URL): string[] {
   return readdirSync(directory, { recursive: true, encoding: 'utf8' }).map(portable).toSorted()
 }
+
+/** The same without hidden files, which editors and file managers leave among the sources. */
+export function visiblePathsUnder(directory: string | URL): string[] {
+  return pathsUnder(directory).filter(path => !/(^|\/)\./.test(path))
+}

@@ -1,13 +1,14 @@
 // Repeats the schedules that once showed a bug, in stretto or in the simulator. The `note` of each describes the bug.
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { formatCase, readCase, runCase } from '../../lib/sim/shrink/case.ts'
+import { visiblePathsUnder } from '../helpers/portable-paths.ts'
 import { dueCases } from '../tools/runner/due-cases.ts'
 
 const directory = fileURLToPath(new URL('regressions/', import.meta.url))
 
-for (const file of dueCases(t, 'schedules', readdirSync(directory).toSorted())) {
+for (const file of dueCases(t, 'schedules', visiblePathsUnder(directory))) {
   t.test(file, async t => {
     const text = readFileSync(directory + file, 'utf8')
     const kept = readCase(text)

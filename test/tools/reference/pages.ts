@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Node } from 'typescript/unstable/ast'
 import { createProgram } from '../../../bin/program.ts'
-import { pathsUnder } from '../../helpers/portable-paths.ts'
+import { visiblePathsUnder } from '../../helpers/portable-paths.ts'
 import { ApiSections } from './api-sections.ts'
 import { clientOptionList, commandSections } from './command-sections.ts'
 import { contentsOf } from './contents.ts'
@@ -24,7 +24,7 @@ export interface Reference {
 }
 
 export function readPages(): Map<string, string> {
-  const paths = pathsUnder(referenceDirectory).filter(path => path.endsWith('.md'))
+  const paths = visiblePathsUnder(referenceDirectory).filter(path => path.endsWith('.md'))
   return new Map(paths.map(path => [path, readFileSync(join(referenceDirectory, path), 'utf8')]))
 }
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { day } from '../../../helpers/daily.ts'
-import { pathsUnder, relativePath } from '../../../helpers/portable-paths.ts'
+import { relativePath, visiblePathsUnder } from '../../../helpers/portable-paths.ts'
 import type * as Bundle from '../../runner/bundle.ts'
 import { root } from '../../runner/compile.ts'
 import { readDurations, recordedFile } from '../../runner/durations.ts'
@@ -59,7 +59,7 @@ function orRefuse<T>(read: () => T): T {
 }
 
 function filesAt(directory: string, suffix: string, paths: readonly string[]): string[] {
-  const all = pathsUnder(join(root, directory))
+  const all = visiblePathsUnder(join(root, directory))
     .map(name => `${directory}/${name}`)
     .filter(file => file.endsWith(suffix))
   const unknown = paths.find(path => !all.some(file => file.startsWith(path)))
