@@ -322,12 +322,12 @@ for (const waitsAgain of [false, true]) {
 }
 
 t.test('a block is also noticed after another handler has ended', async t => {
-  const { leader } = setUpAsynchronous(true)
+  const { leader, begun } = setUpAsynchronous(true)
   leader.call('add', 'mail')
-  leader.advance(50)
+  leader.advance(95)
   leader.call('add', 'report')
   leader.advance(50_000)
-  t.match(leader.warnings[0], { cause: 'slow', name: 'report' })
+  t.strictSame(begun, ['mail', 'report'])
 })
 
 t.test('a block with another cause suspends no effect that a successor ends', async t => {
