@@ -22,7 +22,7 @@ export interface Load {
   fill(operation: string, size: StoreSize): Promise<unknown>
   /** Reads each numbered key once. Only stretto needs that, because the peers keep what they store in memory. */
   warmCache?(size: StoreSize): Promise<void>
-  /** Finds the servers at which this job runs fastest. Later jobs call the same ones. */
+  /** Finds the servers, or the mode of the client, with which this job runs fastest. Later jobs use the same. */
   chooseRoute?(job: LoadJob): Promise<void>
   /** In the operation `failover`, this calls `onBegin` when the measured time begins. */
   run(job: LoadJob, onBegin?: () => void): Promise<Sample>

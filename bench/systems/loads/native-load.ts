@@ -4,7 +4,7 @@ import { timelineOf } from '../../runner/callers.ts'
 import type { Sample } from '../../runner/workload.ts'
 import type { PeerCluster } from '../peer-cluster.ts'
 import type { Load, LoadJob } from './load.ts'
-import { fastestRoute, type Route, routeEndpoints } from './routes.ts'
+import { fasterRoute, type Route, routeEndpoints } from './routes.ts'
 
 /** For each operation, what the generators call it and the storing of its data. */
 const nativeNames: Readonly<Record<string, readonly [workload: string, fill: string]>> = {
@@ -51,9 +51,8 @@ export function createNativeLoad(cluster: PeerCluster): Load {
       filled.add(`${workload} ${keys}`)
     },
     async chooseRoute(job) {
-      if (cluster.peer.followsLeader) return
-      const trial = { ...job, leadInMs: job.leadInMs / 2, durationMs: job.durationMs / 2 }
-      route = await fastestRoute(job, async each => (await runJob(cluster, trial, each)).figures)
+      if (cluster.peer.followsLeader || job.connections === 1) route = 'leader'
+      else route = await fasterRoute<Route>(job, ['leader', 'all'], (trial, each) => runJob(cluster, trial, each))
     },
     run: (job, onBegin) => runJob(cluster, job, route, onBegin)
   }

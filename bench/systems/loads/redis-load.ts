@@ -8,6 +8,7 @@ import type { Testbed } from '../../runner/testbed.ts'
 import type { Sample } from '../../runner/workload.ts'
 import { findClient, loadPackage } from '../packages.ts'
 import { type Load, type LoadJob, numberedKey, randomValue } from './load.ts'
+import { fasterRoute } from './routes.ts'
 
 type RedisClient = Ioredis.Redis & { release(name: string, holder: string): Promise<number> }
 
@@ -17,39 +18,54 @@ const fillBatch = 100
 
 export function startRedisLoad(testbed: Testbed, endpoint: string): Load {
   const generator = testbed.serve<RedisGenerator>('redis-load')
-  return { fill: (_, size) => generator.call('fill', endpoint, size), run: job => generator.call('run', endpoint, job) }
+  const run = (job: LoadJob, pipelines: boolean): Promise<Sample> => generator.call('run', endpoint, job, pipelines)
+  let isPipeliningFaster = false
+  return {
+    fill: (_, size) => generator.call('fill', endpoint, size),
+    // stretto's client batches concurrent calls. ioredis does so only with an option, which can slow down few callers.
+    async chooseRoute(job) {
+      // The warm-up has not reached the code of pipelines.
+      await run(job, true)
+      isPipeliningFaster = await fasterRoute(job, [false, true], run)
+    },
+    run: job => run(job, isPipeliningFaster)
+  }
 }
 
 /** The benchmark calls these methods through a `RemoteObject`. */
 export class RedisGenerator {
-  readonly #clients: RedisClient[] = []
+  readonly #clients: Record<'plain' | 'pipelining', RedisClient[]> = { plain: [], pipelining: [] }
   #filled = 0
 
   async fill(endpoint: string, { keys, valueBytes }: StoreSize): Promise<void> {
-    const [db] = this.#connect(endpoint, 1)
+    const [db] = this.#connect(endpoint, 1, false)
     const value = Buffer.alloc(valueBytes, 'x')
     while (this.#filled < keys)
       await Promise.all(Array.from({ length: fillBatch }, () => db!.set(numberedKey(this.#filled++), value)))
   }
 
-  run(endpoint: string, job: LoadJob): Promise<Sample> {
-    return measureCallers(this.#connect(endpoint, job.connections), callsOf(job)[job.operation]!, job)
+  async run(endpoint: string, job: LoadJob, pipelines: boolean): Promise<Sample> {
+    const clients = this.#connect(endpoint, job.connections, pipelines)
+    const sample = await measureCallers(clients, callsOf(job)[job.operation]!, job)
+    return { ...sample, figures: { ...sample.figures, autoPipelining: Number(pipelines) } }
   }
 
-  #connect(endpoint: string, count: number): RedisClient[] {
+  #connect(endpoint: string, count: number, enableAutoPipelining: boolean): RedisClient[] {
     const { Redis } = loadPackage(findClient('ioredis')) as typeof Ioredis
     const scripts = { release: { numberOfKeys: 1, lua: releaseScript } }
+    const clients = this.#clients[enableAutoPipelining ? 'pipelining' : 'plain']
     // Each call reports its own error.
-    while (this.#clients.length < count)
-      this.#clients.push(new Redis(endpoint, { scripts }).on('error', () => {}) as RedisClient)
-    return this.#clients.slice(0, count)
+    while (clients.length < count)
+      clients.push(new Redis(endpoint, { scripts, enableAutoPipelining }).on('error', () => {}) as RedisClient)
+    return clients.slice(0, count)
   }
 }
 
 function callsOf({ keys, valueBytes, seed }: LoadJob): Record<string, MeasuredCall<RedisClient>> {
   const random = new Random(seed, 'redis')
   const value = Buffer.from(randomValue(valueBytes, random))
-  const anyKey = (): string => numberedKey(random.below(keys))
+  const allKeys = Array.from({ length: keys }, (_, number) => numberedKey(number))
+  const anyKey = (): string => allKeys[random.below(keys)]!
   const put: MeasuredCall<RedisClient> = db => db.set(anyKey(), value)
   const get: MeasuredCall<RedisClient> = async db => {
     if ((await db.getBuffer(anyKey()))?.length !== valueBytes) throw new WrongAnswer('a get has not returned its value')

@@ -1,6 +1,6 @@
 // Decides which servers of a peer its load generator calls. stretto's client finds its leader, so a peer must not pay
 // for a detour through a follower. But followers can also relieve their leader, and only a trial shows what is better.
-import type { Figures } from '../../runner/workload.ts'
+import type { Sample } from '../../runner/workload.ts'
 import type { LoadJob } from './load.ts'
 
 export type Route = 'leader' | 'all'
@@ -15,14 +15,18 @@ export function routeEndpoints(endpoints: readonly string[], leader: number, rou
   return endpoints.toSpliced(leader, 1).toSpliced(position, 0, endpoints[leader]!)
 }
 
-/** Tries each route twice, in an order in which a drift of the machine's speed favours neither. */
-export async function fastestRoute(job: LoadJob, figuresWith: (route: Route) => Promise<Figures>): Promise<Route> {
-  if (job.connections === 1) return 'leader'
+/** Tries each route for half a turn, twice, in an order in which a drift of the machine's speed favours neither. */
+export async function fasterRoute<Choice>(
+  job: LoadJob,
+  routes: readonly [Choice, Choice],
+  run: (trial: LoadJob, route: Choice) => Promise<Sample>
+): Promise<Choice> {
+  const trial = { ...job, leadInMs: job.leadInMs / 2, durationMs: job.durationMs / 2 }
   const latency = job.watchers === undefined ? 'p50Ms' : 'deliveryP50Ms'
-  const speeds = { leader: 0, all: 0 }
-  for (const route of ['leader', 'all', 'all', 'leader'] as const) {
-    const figures = await figuresWith(route)
-    speeds[route] += 'inFlight' in job.pace ? figures['opsPerSecond']! : 1 / figures[latency]!
+  const speeds: [number, number] = [0, 0]
+  for (const at of [0, 1, 1, 0] as const) {
+    const { figures } = await run(trial, routes[at])
+    speeds[at] += 'inFlight' in job.pace ? figures['opsPerSecond']! : 1 / figures[latency]!
   }
-  return speeds.all > speeds.leader ? 'all' : 'leader'
+  return routes[speeds[1] > speeds[0] ? 1 : 0]
 }
