@@ -1,8 +1,10 @@
 // The first read of an `update` needs no confirmation, because its commit validates it. The scenario
 // `update-at-a-cut-off-node` checks its results and errors.
+import assert from 'node:assert/strict'
 import { t } from 'tap'
 import { Client } from '../../lib/client/kv-client.ts'
 import { MemoryNet } from '../../lib/network/memory-net.ts'
+import { peerFrameKind } from '../../lib/protocol/peer.ts'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { ProcessRun } from '../../lib/sim/world/scheduler.ts'
@@ -16,14 +18,24 @@ async function start() {
   const { world, memoryNetwork } = scene.cluster
   const leader = await scene.elect()
   const follower = scene.others(leader)[0]!
+  // Messages then take exactly the delay below, but `scene.hold` has no effect on them.
   memoryNetwork.carry = null
   memoryNetwork.delayMs = (from, to) => (from.startsWith('client') || to.startsWith('client') ? 0.01 : delayMs)
   let clients = 0
-  const connect = ({ parts }: SimNode, token?: string): Client => {
+  const connect = ({ parts }: SimNode, token?: string, beforeMessage?: () => void): Client => {
     const name = `client${++clients}`
     const env = world.env(new ProcessRun(name), world.random(name))
-    const place = { env, net: new MemoryNet(memoryNetwork, env, name), learnsMembers: false }
-    return new Client<string>(place, [parts.address], { token, timeout: 2_000 })
+    const net = new MemoryNet(memoryNetwork, env, name)
+    const dial = net.dial.bind(net)
+    net.dial = (address, handler) => {
+      const receive = handler.message.bind(handler)
+      handler.message = bytes => {
+        beforeMessage?.()
+        receive(bytes)
+      }
+      return dial(address, handler)
+    }
+    return new Client<string>({ env, net, learnsMembers: false }, [parts.address], { token, timeout: 2_000 })
   }
   const end = async <T>(call: Promise<T>): Promise<T> => {
     let hasEnded = false
@@ -33,11 +45,17 @@ async function start() {
   }
   /** The follower gets no entries until the returned function is called. */
   const lag = (): (() => Promise<void>) => {
-    const held = scene.hold(({ to }) => to === follower.key)
+    const held: (() => void)[] = []
+    memoryNetwork.carry = (bytes, link) =>
+      link.host === follower.id &&
+      !link.remote.startsWith('client') &&
+      bytes[0] === peerFrameKind.envelope &&
+      held.push(() => link.arrive(bytes)) > 0
     return async () => {
       await scene.pass(50)
-      scene.letAllPass()
-      for (const { release } of held) release()
+      assert.ok(follower.node!.applied < leader.node!.applied, 'the follower lags')
+      memoryNetwork.carry = null
+      for (const release of held) release()
     }
   }
   const [atLeader, atFollower] = [connect(leader), connect(follower)]
@@ -78,6 +96,32 @@ t.test('the function never sees a state before a write of its own client', async
   await catchUp()
   await end(call)
   t.strictSame(seen, ['new'])
+})
+
+t.test('that also holds if its read joins a batch from before the answer to the write', async t => {
+  const { follower, connect, end, lag, seen, note } = await start()
+  const steps: (() => unknown)[] = []
+  const db = connect(follower, undefined, () => void steps.pop()?.())
+  await end(db.put('other', '').then(() => db.get('k')))
+  const catchUp = lag()
+  const calls: Promise<unknown>[] = []
+  steps.push(() => calls.push(db.update('other', () => '')))
+  await end(db.put('k', 'new').then(() => calls.push(db.update('k', note))))
+  await catchUp()
+  await end(Promise.all(calls))
+  t.strictSame(seen, ['new'])
+})
+
+t.test('a full disk fails an update only if its function writes for the current value', async t => {
+  const { scene, leader, atLeader, atFollower: db, end, lag, note } = await start()
+  const catchUp = lag()
+  await end(atLeader.put('k', 'new'))
+  for (const { disk } of [leader, ...scene.others(leader)]) disk.settings.space = 'scarce'
+  const call = db.update('k', value => (value === 'old' ? 'sold' : Promise.reject(new Error('sold out'))))
+  const checked = t.rejects(call, { message: 'sold out' })
+  await catchUp()
+  await end(checked)
+  await t.rejects(end(db.update('k', note)), { code: 'NO_SPACE' })
 })
 
 t.test('a node confirms the read if it has unapplied entries, or has lost contact', async t => {
