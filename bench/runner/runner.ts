@@ -96,7 +96,7 @@ export class Runner {
     for (let round = 0; round < planned.rounds; round++) {
       const turn = { round, timeFactor }
       if (round === 0 || planned.startsEachRound) await this.#prepare(planned, turn, step)
-      for (const name of round % 2 === 0 ? systems : systems.toReversed()) {
+      for (const name of orderOf(systems, turn)) {
         const others = systems.filter(other => other !== name)
         await Promise.all(
           others.map(other => step(other, 0, async () => await awaitIdle(this.#system(other).pids ?? [], idleness)))
@@ -119,7 +119,7 @@ export class Runner {
     const { testbed, zones, systems } = this.#stage
     // Without the delay, a warm-up makes more calls in its time.
     await zones.setDelay(0)
-    for (const name of planned.systems) {
+    for (const name of orderOf(planned.systems, turn)) {
       if (!systems.has(name))
         systems.set(name, await step(name, startMs, () => fixture.starterOf(name)(testbed, zones)))
       await step(name, prepareMs, async () => await planned.prepare?.(this.#system(name), turn))
@@ -157,6 +157,11 @@ export class Runner {
 
 /** Runs some work of one system, and reports the progress. */
 type Step = <Outcome>(system: string, expectedMs: number, work: () => Promise<Outcome>) => Promise<Outcome>
+
+/** New systems also start in this order, so that none always has more time to settle before its turn. */
+function orderOf(systems: readonly string[], { round }: Turn): readonly string[] {
+  return round % 2 === 0 ? systems : systems.toReversed()
+}
 
 function expectedMsOf(planned: PlannedCase, previous: PlannedCase | undefined): number {
   const { fixture, systems, rounds, turnMs, prepareMs = 0 } = planned

@@ -86,7 +86,7 @@ t.test('cases share their systems, unless their fixtures differ or they need new
     `${opening}, a, b`,
     'too large, warm a, warm b, a, b',
     `${opening}, a, b`,
-    `${opening}, a, b, ${opening}, b, a`,
+    `${opening}, a, b, start b, warm b, start a, warm a, b, a`,
     ''
   ])
 })
