@@ -4,6 +4,7 @@ import { countText, type Metric, numberText } from '../runner/metric.ts'
 import { type Comparison, conclusionOf, type Result, type SystemResult } from '../runner/result.ts'
 import type { SkippedCase } from '../runner/runner.ts'
 import { rounded, type Spread, spreadOfRatios } from '../runner/spread.ts'
+import { keyValuePeers } from '../systems/peers.ts'
 import { numberedEntry } from '../workloads/key-value/calls.ts'
 import { workloads } from '../workloads/table.ts'
 import { type BenchReport, figureOf } from './report.ts'
@@ -99,10 +100,14 @@ export function findingsOf({ systems, comparisons, metrics }: Result): string[] 
         ...errorTexts.slice(0, 1)
       ].join(': ')
     )
-  const isLimited = (figureOf(systems[0], 'clientCores') ?? 0) >= busyCores
+  const limited = systems.filter(
+    system => keyValuePeers[system.name]?.findLoad === undefined && (figureOf(system, 'clientCores') ?? 0) >= busyCores
+  )
   return [
     ...comparisons.map(each => comparisonText(each, metrics[0])),
-    ...(isLimited ? ["The process of stretto's callers was fully busy, so the nodes may be able to do more."] : [])
+    ...limited.map(
+      ({ name }) => `The process of ${name}'s callers was fully busy, so the store may be able to do more.`
+    )
   ]
 }
 

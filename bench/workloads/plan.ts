@@ -60,13 +60,20 @@ export function planRun(choices: readonly Choice[], settings: Settings): Plan {
     return planned.map(each => ({ systems, ...each, workload }))
   })
   const remarks = settings.peers.flatMap(peer => {
-    const names = choices.map(([workload]) => workload).filter(workload => !canRun(peer, workload, settings))
+    const names = choices.flatMap(([workload]) => omissionsOf(peer, workload, cases))
     const flag = lackedFlagOf(peer, settings)
     return names.length === 0
       ? []
       : `${peer} is not measured ${flag === undefined ? `in ${names.join(', ')}` : `with --${flag}`}.`
   })
   return { cases, remarks }
+}
+
+/** Names the workload if all of its cases leave out the peer, and otherwise each case that does. */
+function omissionsOf(peer: string, workload: string, cases: readonly PlannedCase[]): string[] {
+  const own = cases.filter(each => each.workload === workload)
+  const omitted = own.filter(({ systems }) => !systems.includes(peer))
+  return omitted.length === own.length ? [workload] : omitted.map(({ title }) => `${workload} (${title})`)
 }
 
 function canRun(peer: string, workload: string, settings: Settings): boolean {

@@ -7,6 +7,7 @@ import { Testbed } from '../../bench/runner/testbed.ts'
 import { KeyValueStore } from '../../bench/systems/key-value-store.ts'
 import type { LoadJob } from '../../bench/systems/loads/load.ts'
 import { createNativeLoad } from '../../bench/systems/loads/native-load.ts'
+import { startRedisLoad } from '../../bench/systems/loads/redis-load.ts'
 import type { PeerCluster } from '../../bench/systems/peer-cluster.ts'
 import type { Servers } from '../../bench/systems/servers.ts'
 
@@ -68,6 +69,18 @@ t.test('a peer is called by its best route, whichever server leads', async t => 
   t.equal(await routesOf({ watchers: { count: 1, latest: false } }, 2), 'a,b,c a,c,b')
   t.equal(await routesOf({ operation: 'failover' }, 1), 'a,c a,b')
   t.equal(await routesOf({ operation: 'failover' }, 1, { followsLeader: true }), 'a,b,c a,b,c')
+})
+
+t.test('the client of Redis pipelines its calls if that is faster', async t => {
+  for (const pipelinedRate of [50, 200]) {
+    const call = async (_method: string, _endpoint: string, _job: LoadJob, pipelines: boolean) => ({
+      figures: { opsPerSecond: pipelines ? pipelinedRate : 100 }
+    })
+    const load = startRedisLoad({ serve: () => ({ call }) } as unknown as Testbed, '')
+    const gets = { ...job, operation: 'get', pids: [], seed: 1 }
+    await load.chooseRoute!(gets)
+    t.equal((await load.run(gets)).figures['opsPerSecond'], Math.max(pipelinedRate, 100))
+  }
 })
 
 t.test('a generator that draws other keys for YCSB is refused', async t => {
