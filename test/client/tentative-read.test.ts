@@ -137,17 +137,40 @@ t.test('a node confirms the read if it has unapplied entries, or has lost contac
   t.strictSame(seen, ['unapplied', 'missed'])
 })
 
-t.test('a function that throws runs once, and its error outlasts the default timeout', async t => {
-  const { scene, atLeader: db, end, seen, note } = await start()
-  for (const ms of [0, 3_000]) {
-    const call = db.update('k', async value => {
+t.test('a function that throws for the current value runs once', async t => {
+  const { atLeader: db, end, seen, note } = await start()
+  const call = db.update('k', value => {
+    note(value)
+    throw new Error('sold out')
+  })
+  await t.rejects(end(call), { message: 'sold out' })
+  t.strictSame(seen, ['old'])
+})
+
+t.test('an error waits for its confirmation, also after the default timeout, until the signal aborts', async t => {
+  const outcomeOf = async (key: string, runMs: number, aborts = false): Promise<string> => {
+    const { scene, atLeader, atFollower: db, end, lag, seen, note } = await start()
+    const catchUp = lag()
+    await end(atLeader.put(key, 'new'))
+    const controller = new AbortController()
+    const change = async (value: string | null): Promise<never> => {
       note(value)
-      await new Promise<void>(resolve => void scene.cluster.world.after(ms, null, resolve))
-      throw new Error('sold out')
-    })
-    await t.rejects(end(call), { message: 'sold out' })
+      await new Promise<void>(resolve => void scene.cluster.world.after(runMs, null, resolve))
+      if (aborts) scene.cluster.world.after(1, null, () => controller.abort(new Error('aborted')))
+      throw new Error(`saw ${value}`)
+    }
+    const outcome = db.update('k', change, { signal: controller.signal }).then(
+      () => 'stored',
+      (error: NodeJS.ErrnoException) => error.code ?? error.message
+    )
+    await catchUp()
+    t.strictSame(seen, ['old'], 'the first read is tentative')
+    return await end(outcome)
   }
-  t.strictSame(seen, ['old', 'old'])
+  t.equal(await outcomeOf('k', 0), 'saw new')
+  t.equal(await outcomeOf('k', 3_000), 'TIMED_OUT')
+  t.equal(await outcomeOf('other', 3_000), 'saw old')
+  t.match(await outcomeOf('other', 3_000, true), /abort/i)
 })
 
 t.test('a commit of unknown fate is not repeated, and keeps its error', async t => {

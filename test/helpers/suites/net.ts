@@ -120,7 +120,10 @@ export function netSuite(t: Test, name: string, make: () => Promise<NetRig>): vo
     const contentOf = (at: number): Buffer => Buffer.alloc(at % 4 === 3 ? 100 : 1_000_000, `message ${at}`)
     const sent = Array.from({ length: 16 }, (_, at) => contentOf(at))
     const isOwn = (at: number): boolean => at % 4 !== 0
-    for (const [at, bytes] of sent.entries()) far.link!.send(bytes, isOwn(at))
+    for (const [at, bytes] of sent.entries()) {
+      if (isOwn(at)) far.link!.send(bytes, true)
+      else far.link!.send(bytes)
+    }
     t.ok(await rig.until(() => near.messages.length === sent.length))
     t.ok(near.messages.every((bytes, at) => contentOf(at).equals(bytes)))
     const isFreed = (at: number): boolean => far.link!.free !== undefined && isOwn(at) && at % 4 !== 3
