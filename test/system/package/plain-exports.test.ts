@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { build } from 'rolldown'
 import { t } from 'tap'
+// @ts-expect-error The scripts of the build have no types.
 import { plainExports } from '../../../bin/build/plain-exports.mjs'
 
 t.test('only a variable keeps its getter', async t => {
