@@ -18,7 +18,8 @@ export const plainExports = {
       if (returned !== undefined && constants.has(textOf(returned)))
         result.overwrite(statement.start, statement.end, `exports.${name.value} = ${textOf(returned)};`)
     }
-    return result.hasChanged() ? result : null
+    // The exports follow all mapped code, so the map stays valid. A new one would be twice as large.
+    return { code: result.toString(), map: null }
   }
 }
 

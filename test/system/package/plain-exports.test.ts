@@ -1,10 +1,8 @@
 // The chunks of the package use each other's constants without getters, and still see a variable change.
+import { execFileSync } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { build } from 'rolldown'
 import { t } from 'tap'
-// @ts-expect-error The scripts of the build have no types.
-import { plainExports } from '../../../bin/build/plain-exports.mjs'
 
 t.test('only a variable keeps its getter', async t => {
   const cwd = t.testdir({
@@ -16,8 +14,12 @@ t.test('only a variable keeps its getter', async t => {
     'a.mjs': "export * from './shared.mjs'",
     'b.mjs': "export * from './shared.mjs'"
   })
-  const output = { format: 'cjs', dir: cwd, chunkFileNames: 'shared.js' } as const
-  await build({ cwd, input: ['a.mjs', 'b.mjs'], plugins: [plainExports], output })
+  const program = `import { build } from 'rolldown'
+    import { plainExports } from './bin/build/plain-exports.mjs'
+    const cwd = process.argv[1]
+    const output = { format: 'cjs', dir: cwd, chunkFileNames: 'shared.js' }
+    await build({ cwd, input: ['a.mjs', 'b.mjs'], plugins: [plainExports], output })`
+  execFileSync(process.execPath, ['--input-type=module', '--eval', program, cwd])
   const shared = createRequire(join(cwd, 'a.js'))('./shared.js')
   const getters = Object.keys(shared).filter(name => !('value' in Object.getOwnPropertyDescriptor(shared, name)!))
   t.strictSame(getters, ['count'])
