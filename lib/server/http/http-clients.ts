@@ -1,11 +1,13 @@
 // The clients behind the HTTP API: one for each user, or several where it has many watches, connected to this node.
 import { StrettoError } from '../../base/errors.ts'
 import { Client } from '../../client/client.ts'
+import type { ClientContext } from '../../client/connection/requests.ts'
 import { recordSeenIndex, recordSeenRevision } from '../../client/connection/seen-state.ts'
 import type { SessionOptions } from '../../client/session-client.ts'
 import type { Caller } from '../../protocol/record.ts'
 import type { Logins } from '../auth/logins.ts'
 import { closeSoon } from '../clients/own-node-net.ts'
+import { LeaderLossMonitor } from './leader-loss.ts'
 
 const clientsMax = 64
 /**
@@ -13,18 +15,13 @@ const clientsMax = 64
  */
 const watchesMax = 16_000
 const clientsPerUserMax = 64
-/**
- * Without contact between the node and its leader for this time, connections from here to that leader count as lost.
- */
-const lostMs = 1_000
-/**
- * Without contact for this time, reads fail: it is longer than an election, or the search for a node that has a leader.
- */
-const leaderlessMsMax = 3_000
-const checkMs = 200
 
 /** A client in the node's own process that acts for HTTP requests. */
 export class HttpClient extends Client<Uint8Array> {
+  get context(): ClientContext {
+    return this.sessionClient.context
+  }
+
   get isIdle(): boolean {
     return this.sessionClient.isIdle
   }
@@ -35,24 +32,9 @@ export class HttpClient extends Client<Uint8Array> {
 
   /** What either client has seen, later reads of `other` with the consistency `session` have. */
   shareSeen(other: HttpClient): void {
-    const { seenIndex, seenRevision } = this.sessionClient.context
-    recordSeenIndex(other.sessionClient.context, seenIndex)
-    recordSeenRevision(other.sessionClient.context, seenRevision)
-  }
-
-  /** Closes the connection to the leader, which would notice only after seconds of silence that it is interrupted. */
-  leaveLeader(): void {
-    const { active } = this.sessionClient.context.connections
-    if (active?.isLocal === false && active.nodeId === active.welcome!.leader)
-      active.close('this node has lost contact with the leader')
-  }
-
-  /** Ends the reads that wait for a leader at the node in this process. */
-  expireReads(): void {
-    const { connections, requests } = this.sessionClient.context
-    const { active } = connections
-    if (active?.isLocal !== true || active.welcome!.leader !== null) return
-    for (const request of requests.open) if (request.needsLeader) request.expire()
+    const { seenIndex, seenRevision } = this.context
+    recordSeenIndex(other.context, seenIndex)
+    recordSeenRevision(other.context, seenRevision)
   }
 
   override close(): Promise<void> {
@@ -79,19 +61,16 @@ export class HttpClients {
   readonly #clients = new Map<string, UserClient>()
   /** The last one of them. */
   #latest: UserClient | null = null
-  readonly #leaderlessMs: () => number
-  /** The last contact with a leader. A node that has just started may have had none: the time counts from its start. */
-  #ledAt = performance.now()
-  #isLeaderLost = false
-  /** It begins with the first client, so that it does not wake a node whose API nobody uses. */
-  #timer: NodeJS.Timeout | undefined
+  readonly #leaderLoss: LeaderLossMonitor
   #isClosed = false
 
   /** `connect` creates a client of this node. `leaderlessMs`: how long the node has had no contact with a leader. */
   constructor(logins: Logins, connect: Connect, leaderlessMs: () => number = () => 0) {
     this.#logins = logins
     this.#connect = connect
-    this.#leaderlessMs = leaderlessMs
+    this.#leaderLoss = new LeaderLossMonitor(leaderlessMs, () =>
+      Array.from(this.#clients.values(), user => user.client)
+    )
   }
 
   /**
@@ -101,10 +80,7 @@ export class HttpClients {
    */
   of(caller: Caller | null, login: ClusterLogin | null = null): Client<Uint8Array> {
     if (this.#isClosed) throw new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' })
-    if (this.#timer === undefined) {
-      this.#checkLeader()
-      this.#timer = setInterval(() => this.#checkLeader(), checkMs).unref()
-    }
+    this.#leaderLoss.start()
     const user = caller === null ? '' : `${caller.user} ${caller.credential} ${login === null ? 'here' : 'everywhere'}`
     let key = user
     for (let at = 1; at < clientsPerUserMax && this.#hasManyWatches(key); at++) key = `${user} ${at}`
@@ -118,18 +94,6 @@ export class HttpClients {
     this.#clients.set(key, used)
     if (known === undefined) this.#closeIdle(used)
     return used.client
-  }
-
-  #checkLeader(): void {
-    const now = performance.now()
-    this.#ledAt = Math.max(this.#ledAt, now - this.#leaderlessMs())
-    const wasLost = this.#isLeaderLost
-    this.#isLeaderLost = now - this.#ledAt >= lostMs
-    if (!this.#isLeaderLost) return
-    for (const { client } of this.#clients.values()) {
-      if (!wasLost) client.leaveLeader()
-      if (now - this.#ledAt >= leaderlessMsMax) client.expireReads()
-    }
   }
 
   #hasManyWatches(key: string): boolean {
@@ -154,7 +118,7 @@ export class HttpClients {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    clearInterval(this.#timer)
+    this.#leaderLoss.stop()
     await Promise.all([...this.#clients.values()].map(({ client }) => client.close()))
   }
 

@@ -75,7 +75,8 @@ function answerOfError(error: unknown): JsonReply {
   if (operationId !== undefined) body['operationId'] = operationId
   if (retryAfterMs !== undefined) body['retryAfterMs'] = retryAfterMs
   if (current !== undefined) body['current'] = isEntry(current) ? jsonOfEntry(current) : null
-  return { status: statusOfCode[code] ?? 503, body }
+  // A bug in a rule has the code BAD_REQUEST, but is not the fault of the caller.
+  return { status: reason === 'rule-failed' ? 500 : (statusOfCode[code] ?? 503), body }
 }
 
 export function sendJson(response: ServerResponse, status: number, body: object): void {
