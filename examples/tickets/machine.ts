@@ -1,6 +1,14 @@
 // Ticket sales: a hold lasts two minutes, and then passes to the next buyer on the waiting list.
+// It also runs without the web server:
+//
+//   NODE_OPTIONS='--import tsx' npx stretto cluster --machine examples/tickets/machine.ts
 import { checked, defineMachine, effect, refusal, table, timer } from 'stretto/machine'
 import * as v from 'valibot'
+
+export interface Mail {
+  to: string
+  text: string
+}
 
 const holdFor = process.env['HOLD'] ?? '2m'
 const Order = v.object({ id: v.pipe(v.string(), v.regex(/^[A-E][1-8]$/)), buyer: v.pipe(v.string(), v.email()) })
@@ -9,7 +17,7 @@ export const tickets = defineMachine({
   state: {
     seats: table<{ buyer: string; sold: boolean; waiting: string[] }>(),
     expiry: timer(),
-    mail: effect<{ to: string; text: string }>()
+    mail: effect<Mail>()
   },
   refusals: { SOLD: refusal('the seat is sold'), FULL: refusal('too many wait'), NOT_YOURS: refusal('hold it first') },
   commands: {
@@ -42,3 +50,10 @@ export const tickets = defineMachine({
     plan: ({ state }) => state.seats.list().map(({ key, value }) => ({ id: key, sold: value.sold }))
   }
 })
+
+export default tickets
+
+export const effects = {
+  // A mail service would get the id as its idempotency key, because a new leader may repeat an attempt.
+  mail: ({ to, text }: Mail, { id }: { id: string }) => console.log(`mail ${id} to ${to}: ${text}`)
+}

@@ -6,7 +6,7 @@
 import express, { type ErrorRequestHandler } from 'express'
 import { machineClient } from 'stretto/machine'
 import { startNode } from 'stretto/node'
-import { tickets } from './machine.ts'
+import { effects, tickets } from './machine.ts'
 import { page } from './page.ts'
 
 const number = Number(process.argv[2] ?? 1)
@@ -16,8 +16,7 @@ const node = await startNode({
   cluster: Object.fromEntries([1, 2, 3].map(each => [`n${each}`, `127.0.0.1:${firstPort + 2 + each}`])),
   dataDir: `data/tickets/n${number}`,
   machine: tickets,
-  // A mail service would get the id as its idempotency key, because a new leader may repeat an attempt.
-  effects: { mail: ({ to, text }, { id }) => console.log(`mail ${id} to ${to}: ${text}`) }
+  effects
 })
 const { call, watch, isRefusal } = machineClient<typeof tickets>(node)
 
