@@ -22,6 +22,18 @@ export function parseJson(text: string, levelsMax = levelsMaxDefault): unknown {
   )
 }
 
+/** Counts the commas and opening brackets, which is about the number of values that parsing would build. */
+export function countJsonItems(text: string): number {
+  let count = 0
+  for (let at = 0; at < text.length; at++) {
+    const character = text[at]
+    if (character === ',' || character === '[' || character === '{') count++
+    else if (character === '"') at = endOfString(text, at)
+    if (at === -1) break
+  }
+  return count
+}
+
 function parsed(text: string): unknown {
   try {
     return JSON.parse(text)

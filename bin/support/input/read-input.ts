@@ -1,6 +1,14 @@
 // Reads all of standard input or of a file, up to a size limit.
-import { createReadStream } from 'node:fs'
+import { createReadStream, fstatSync } from 'node:fs'
 import { StrettoError } from '../../../lib/base/errors.ts'
+
+/** Whether standard input is a file with content, or a pipe. Only reading a pipe could show that it is empty. */
+export function mayHaveInput(): boolean {
+  const { fd }: { readonly fd?: number } = process.stdin
+  if (fd === undefined) return false
+  const stats = fstatSync(fd)
+  return stats.isFile() ? stats.size > 0 : stats.isFIFO() || stats.isSocket()
+}
 
 /** Reads standard input if there is no `file`. @throws StrettoError TOO_LARGE */
 export async function readInput(bytesMax: number, file?: string): Promise<Buffer> {
