@@ -1,0 +1,44 @@
+// Describes what a function of the application has thrown, together with its causes.
+import { isError } from './errors.ts'
+import { stringOfThrown } from './message-text.ts'
+
+const causesMax = 5
+
+/** Never throws, although a function can throw anything, such as an object whose getters throw. */
+export function textWithCauses(thrown: unknown, lengthMax: number): string {
+  try {
+    const chain = new Set([thrown])
+    for (const each of chain) {
+      // A failed connection to a name with several addresses has its reasons in `errors`.
+      const { cause, errors } = Object(each) as { cause?: unknown; errors?: unknown }
+      for (const next of [cause, ...(Array.isArray(errors) ? (errors as unknown[]) : [])])
+        if (next !== undefined && next !== null && chain.size <= causesMax) chain.add(next)
+    }
+    // Each error gets an equal share of the length, so that a long message leaves room for its causes.
+    return Array.from(chain, each => textOf(each).slice(0, lengthMax / chain.size)).join('; caused by ')
+  } catch {
+    return stringOfThrown(thrown)
+  }
+}
+
+/** Returns undefined if the value has no stack, or if its getter throws. */
+export function stackOfThrown(thrown: unknown): string | undefined {
+  try {
+    const { stack } = Object(thrown) as { stack?: unknown }
+    return typeof stack === 'string' ? stack : undefined
+  } catch {
+    return undefined
+  }
+}
+
+function textOf(thrown: unknown): string {
+  const text = stringOfThrown(thrown)
+  if (isError(thrown) || !text.startsWith('[object ')) return text
+  const { message } = thrown as { message?: unknown }
+  try {
+    const json = JSON.stringify(thrown)
+    return typeof message === 'string' ? `${message} ${json}` : json
+  } catch {
+    return typeof message === 'string' ? message : text
+  }
+}
