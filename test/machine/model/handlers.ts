@@ -1,0 +1,87 @@
+// The outside world of effects: handlers that succeed, fail or hang, and that check each call.
+import assert from 'node:assert/strict'
+import type { Env } from '../../../lib/base/env.ts'
+import type { EffectAttempt } from '../../../lib/machine/machine.ts'
+import type { Draws } from './draws.ts'
+import { type EffectName, effectNames, intendedBug } from './scripts.ts'
+import type { SequentialModel } from './sequential-model.ts'
+
+interface HandlerCall extends EffectAttempt {
+  readonly name: EffectName
+  readonly data: string
+  state: 'running' | 'succeeded' | 'failed'
+}
+
+const concurrency = 2
+
+export class Handlers {
+  readonly #draws: Draws
+  readonly #model: SequentialModel
+  readonly #calls: HandlerCall[] = []
+  /** The executor would take a failed check for a failure of the effect. */
+  readonly #violations = new Set<string>()
+
+  constructor(draws: Draws, model: SequentialModel) {
+    this.#draws = draws
+    this.#model = model
+  }
+
+  optionsFor(env: Env): object {
+    const optionsOf = (name: EffectName) => ({
+      handler: (data: string, attempt: EffectAttempt) =>
+        this.#handle(env, { ...attempt, name, data, state: 'running' }),
+      timeout: 300,
+      concurrency
+    })
+    return Object.fromEntries(effectNames.map(name => [name, optionsOf(name)]))
+  }
+
+  checkEnd(): void {
+    const { effects, cancelledEffects } = this.#model
+    const succeeded = new Set(this.#calls.filter(({ state }) => state === 'succeeded').map(({ data }) => data))
+    assert.deepEqual([...this.#violations], [])
+    assert.ok(!this.#calls.some(isRunning), 'a handler that hangs is aborted')
+    for (const [effect, data] of effects)
+      assert.ok(succeeded.has(data) || cancelledEffects.has(effect), `the effect ${effect} has run`)
+  }
+
+  #handle(env: Env, call: HandlerCall): unknown {
+    this.#check(call)
+    this.#calls.push(call)
+    const draws = this.#draws
+    const end = draws.strikes('failing tasks', 0.3) ? draws.pick(['failed', 'failed', 'running']) : 'succeeded'
+    if (end !== 'running' && draws.chance(0.3)) {
+      call.state = end
+      if (end === 'failed') throw intendedBug
+      return call.data
+    }
+    return {
+      // oxlint-disable-next-line unicorn/no-thenable -- a promise would not continue in virtual time
+      then(resolve: (result: string) => void, reject: (error: Error) => void) {
+        // A handler that hangs ends long after its timeout, which must not count as a success.
+        env.after(end === 'running' ? 700 : draws.below(30), () => {
+          call.state = end
+          if (end === 'failed') reject(intendedBug)
+          else resolve(call.data)
+        })
+      }
+    }
+  }
+
+  #check({ name, id, data, attempt }: HandlerCall): void {
+    const expect = (holds: boolean, text: string): unknown => holds || this.#violations.add(text)
+    const earlier = this.#calls.filter(call => call.data === data)
+    const running = this.#calls.filter(call => call.name === name && isRunning(call))
+    if (earlier.length > 0) this.#draws.reached.add('a repeated effect')
+    expect(this.#model.effects.get(`${name} ${id}`) === data, 'an effect is committed, and has its id and data')
+    expect(running.length < concurrency, 'effects keep their concurrency')
+    expect(!running.some(call => call.id === id), 'an effect does not run beside itself')
+    if (this.#draws.has('elections', 'evicted sessions')) return
+    expect(!earlier.some(({ state }) => state === 'succeeded'), 'one executor repeats no effect that has succeeded')
+    expect(attempt === earlier.length + 1, 'attempts are counted')
+  }
+}
+
+function isRunning({ state, signal }: HandlerCall): boolean {
+  return state === 'running' && !signal.aborted
+}

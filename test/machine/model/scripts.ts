@@ -1,0 +1,166 @@
+// A machine whose rules perform drawn scripts. The sequential model performs the same scripts on plain maps.
+import { defineMachine, effect, type RuleContext, refusal, table, timer } from '../../../lib/machine/machine.ts'
+import type { Draws } from './draws.ts'
+
+export const timerNames = ['alarm', 'bell'] as const
+export const effectNames = ['mail', 'hook'] as const
+export type TimerName = (typeof timerNames)[number]
+export type EffectName = (typeof effectNames)[number]
+
+export interface Selection {
+  readonly from: number
+  readonly to: number
+  readonly reverse: boolean
+  readonly limit: number
+}
+
+export type Read =
+  | { readonly kind: 'get'; readonly key: number }
+  | { readonly kind: 'list'; readonly selection: Selection }
+  | { readonly kind: 'due'; readonly name: TimerName; readonly key: number }
+
+export type Operation =
+  | Read
+  | { readonly kind: 'add' | 'delete'; readonly key: number }
+  | { readonly kind: 'fill'; readonly bytes: number }
+  | { readonly kind: 'at' | 'after' | 'cancel'; readonly name: TimerName; readonly key: number; readonly ms: number }
+  | { readonly kind: 'request'; readonly name: EffectName }
+
+export interface Script {
+  readonly id: string
+  readonly operations: readonly Operation[]
+  /** With `catch`, the rule catches all errors, which must not commit half of its work. */
+  readonly ending: 'return' | 'catch' | 'refuse' | 'throw'
+}
+
+/** The date of a rule, and the result of each of its operations. */
+export interface Trace {
+  readonly date: number
+  readonly seen: readonly unknown[]
+}
+
+/** The run of a rule that no client has called. */
+export interface JournalEntry extends Trace {
+  readonly name: TimerName
+  readonly key: number
+  readonly due: number
+}
+
+export const intendedBug = new Error('the script asks for a failure')
+export const keyCount = 6
+
+const state = {
+  rows: table<{ count: number }, number>(),
+  filler: table<Uint8Array>(),
+  journal: table<JournalEntry, number>(),
+  lengths: table<number>(),
+  alarm: timer<number>(),
+  bell: timer<number>(),
+  mail: effect<string>(),
+  hook: effect<string>()
+}
+
+type Context = RuleContext<typeof state>
+
+/** Dates are multiples of `ms`, so that many timers share one. Some are in the past. */
+export function roundedDate(date: number, ms: number): number {
+  return ms === 0 ? date - 1_000 : Math.ceil(date / ms) * ms
+}
+
+/** A timer sets only timers with lower keys, so all chains end. */
+export function operationsOfTimer(key: number): readonly Operation[] {
+  const all: Operation[] = [
+    { kind: 'add', key },
+    { kind: 'list', selection: { from: 0, to: keyCount, reverse: false, limit: keyCount } },
+    { kind: 'request', name: 'mail' },
+    { kind: 'after', name: 'bell', key: key - 2, ms: 0 },
+    { kind: 'cancel', name: 'alarm', key: 0, ms: 0 }
+  ]
+  return all.slice(0, key)
+}
+
+export function drawRead(draws: Draws): Read {
+  const [kind, key] = [draws.pick(['get', 'list', 'list', 'due']), draws.below(keyCount)]
+  if (kind === 'get') return { kind, key }
+  if (kind === 'due') return { kind, name: draws.pick(timerNames), key }
+  const [from, to] = [draws.pick([0, key]), draws.pick([keyCount, draws.below(keyCount)])]
+  return { kind, selection: { from, to, reverse: draws.chance(0.5), limit: draws.pick([1, 2, keyCount]) } }
+}
+
+export function drawScript(draws: Draws, id: string): Script {
+  const operations = draws.several(4, (): Operation => {
+    const kind = draws.pick(['read', 'read', 'add', 'add', 'delete', 'at', 'after', 'cancel', 'request'])
+    const key = draws.below(keyCount)
+    if (kind === 'read') return drawRead(draws)
+    if (kind === 'add' || kind === 'delete') return { kind, key }
+    if (kind === 'request') return { kind, name: draws.pick(effectNames) }
+    return { kind, name: draws.pick(timerNames), key, ms: draws.pick([0, 10, 200, 200, 60_000]) }
+  })
+  if (draws.hasLargeRows && draws.chance(0.6)) operations.push({ kind: 'fill', bytes: draws.pick([70_000, 1_000_000]) })
+  return { id, operations, ending: draws.chance(0.7) ? 'return' : draws.pick(['catch', 'refuse', 'refuse', 'throw']) }
+}
+
+const filler = new Uint8Array(1_000_000)
+
+function performOne({ state, now }: Context, operation: Operation, label: string): unknown {
+  switch (operation.kind) {
+    case 'get':
+      return state.rows.get(operation.key)?.count
+    case 'list':
+      return state.rows.list(operation.selection).map(({ key, value }) => [key, value.count])
+    case 'due':
+      return state[operation.name].get(operation.key)?.getTime()
+    case 'add':
+      return state.rows.set(operation.key, { count: (state.rows.get(operation.key)?.count ?? 0) + 1 })
+    case 'delete':
+      return state.rows.delete(operation.key)
+    case 'fill':
+      return state.filler.set('all', filler.subarray(0, operation.bytes))
+    case 'at':
+      return state[operation.name].at(operation.key, new Date(roundedDate(+now, operation.ms)))
+    case 'after':
+      return state[operation.name].after(operation.key, operation.ms)
+    case 'cancel':
+      return state[operation.name].cancel(operation.key)
+    case 'request':
+      return state[operation.name](label)
+  }
+}
+
+function perform(context: Context, id: string, operations: readonly Operation[]): Trace {
+  return { date: +context.now, seen: operations.map((each, at) => performOne(context, each, `${id}.${at}`)) }
+}
+
+/** @param onRun - Lets a rule take time. */
+export function scriptedMachine(draws: Draws, onRun: () => void) {
+  const ring = (name: TimerName) => (context: Context & { due: Date }, key: number) => {
+    const { journal, lengths } = context.state
+    const position = lengths.get('journal') ?? 0
+    onRun()
+    lengths.set('journal', position + 1)
+    journal.set(position, { name, key, due: +context.due, ...perform(context, `${position}`, operationsOfTimer(key)) })
+    if (draws.strikes('failing tasks', 0.2)) throw intendedBug
+  }
+  return defineMachine({
+    state,
+    refusals: { AS_ASKED: refusal<Trace>() },
+    commands: {
+      run(context, { id, operations, ending }: Script) {
+        onRun()
+        try {
+          const trace = perform(context, id, operations)
+          if (ending === 'throw') throw intendedBug
+          return ending === 'refuse' ? context.refuse('AS_ASKED', trace) : trace
+        } catch (error) {
+          if (ending !== 'catch') throw error
+          return null
+        }
+      }
+    },
+    queries: {
+      read: (context, reads: readonly Read[]) => reads.map(read => performOne(context as Context, read, '')),
+      journal: ({ state }, from: number) => state.journal.list({ from }).map(({ value }) => value)
+    },
+    timers: { alarm: ring('alarm'), bell: ring('bell') }
+  })
+}
