@@ -71,6 +71,8 @@ t.test('a node counts calls, and dates a failing effect from when it was first d
     dataDir: t.testdir({}),
     ballast: '0',
     log: { debug() {}, info() {}, warn() {}, error() {} },
+    token: 'client',
+    openMetrics: true,
     machine: shop,
     effects: { mail: (id, { attempt }) => (attempt === 1 ? Promise.reject(new Error(id)) : new Promise(() => {})) }
   })
@@ -78,6 +80,7 @@ t.test('a node counts calls, and dates a failing effect from when it was first d
   const scrape = async (metric: string): Promise<Record<string, number>> => {
     const text = await (await fetch(`http://${listen}/metrics`)).text()
     t.notMatch(text, /secret/)
+    t.match(text, /^stretto_metrics_restricted 0$/m, 'a scrape without the token misses nothing')
     const samples = samplesOf(text).filter(({ name }) => name === `stretto_machine_${metric}`)
     return Object.fromEntries(samples.map(({ labels, value }) => [Object.values(labels).join(' '), value]))
   }
