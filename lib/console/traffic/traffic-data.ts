@@ -1,5 +1,6 @@
 // Collects the traffic of all nodes, and adds it up.
 
+import { textOfThrown } from '../../base/message-text.ts'
 import type { HotKeysReport } from '../../server/clients/hot-keys.ts'
 import type { SlowLine } from '../../server/clients/slow-log.ts'
 import type { OperationTraffic, TrafficReport, TrafficSample } from '../../server/clients/traffic-history.ts'
@@ -13,6 +14,12 @@ export interface NodeTraffic {
   readonly hot: HotKeysReport
 }
 
+interface ClusterTraffic {
+  readonly nodes: readonly NodeTraffic[]
+  /** The members whose traffic the browser could not read, and why. */
+  readonly unreachable: readonly { readonly id: string; readonly address: string; readonly cause: string }[]
+}
+
 /** Loads only the samples that are new since the last call. */
 export class TrafficLoader {
   readonly #session: ConsoleSession
@@ -22,8 +29,7 @@ export class TrafficLoader {
     this.#session = session
   }
 
-  /** The nodes that the browser can reach. */
-  async load(): Promise<readonly NodeTraffic[]> {
+  async load(): Promise<ClusterTraffic> {
     const { members } = await this.#session.anyMember.status()
     const all = await Promise.allSettled(
       members.map(async ({ id, address }) => {
@@ -40,7 +46,12 @@ export class TrafficLoader {
         return { id, samples: kept, hot }
       })
     )
-    return all.filter(each => each.status === 'fulfilled').map(({ value }) => value)
+    return {
+      nodes: all.filter(each => each.status === 'fulfilled').map(({ value }) => value),
+      unreachable: all.flatMap((each, at) =>
+        each.status === 'rejected' ? { ...members[at]!, cause: textOfThrown(each.reason) } : []
+      )
+    }
   }
 }
 

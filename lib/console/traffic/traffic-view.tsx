@@ -18,19 +18,39 @@ export function TrafficView({ session, machineKind }: ViewProps) {
   const { data, error } = usePolling(() => loader.load(), 2_000, [loader])
   const [chosen, setChosen] = useState<string | null>(null)
   if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
-  const nodes = chosen === null ? data : data.filter(({ id }) => id === chosen)
-  const total = totalOf(nodes)
+  const nodes = data.nodes.filter(({ id }) => chosen === null || id === chosen)
   return (
     <>
       {error !== null && <p class="card warn">{error}</p>}
+      {data.unreachable.map(({ id, address, cause }) => (
+        <p class="card warn" key={id}>
+          The browser cannot reach {id} at {address} ({cause}), so its requests are missing here.
+        </p>
+      ))}
       <div class="tools" role="group" aria-label="Nodes">
-        {[null, ...data.map(({ id }) => id)].map(id => (
+        {[null, ...data.nodes.map(({ id }) => id)].map(id => (
           <button type="button" class="plain" key={id} aria-pressed={id === chosen} onClick={() => setChosen(id)}>
             {id ?? 'All nodes'}
           </button>
         ))}
       </div>
-      <Operations key={chosen ?? ''} total={total} />
+      {nodes.length > 0 && <Figures key={chosen ?? ''} nodes={nodes} machineKind={machineKind} />}
+    </>
+  )
+}
+
+function Figures({ nodes, machineKind }: Pick<ViewProps, 'machineKind'> & { readonly nodes: readonly NodeTraffic[] }) {
+  const total = totalOf(nodes)
+  return (
+    <>
+      {total.operations.size > 0 ? (
+        <Operations total={total} />
+      ) : (
+        <p class="card quiet">
+          {nodes.map(({ id }) => id).join(', ')} had no requests in the last hour. The first figures appear after five
+          seconds.
+        </p>
+      )}
       <section class="card">
         <h2>Slow requests</h2>
         <SlowRequests requests={total.slow.slice(0, slowShown)} />
@@ -45,8 +65,6 @@ export function TrafficView({ session, machineKind }: ViewProps) {
 }
 
 function Operations({ total: { times, operations } }: { readonly total: TotalTraffic }) {
-  if (operations.size === 0)
-    return <p class="card quiet">No requests in the last hour. The first figures appear after five seconds.</p>
   const seconds = times.map(time => time / 1_000)
   const all = [...operations]
   const rates = new Map(all.map(([name, series]) => [name, series.map(each => each?.perSecond ?? 0)]))
