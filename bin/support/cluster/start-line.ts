@@ -12,13 +12,14 @@ export interface CreatedMember {
 }
 
 /** Where other machines reach the cluster, the command has the options that `start` then asks for. */
-export function printStartLine({ machine, id, directory, members }: CreatedMember): void {
+export function printStartLine({ machine, id, directory, members }: CreatedMember, { pausesTasks = false } = {}): void {
   const list = members.map(member => `${member.id}=${member.address}`).join(',')
   const options = `id: '${id}', dataDir: '${directory}', cluster: '${list}'`
   const start = `stretto start --id ${id} --data-dir ${directory} --cluster ${list}`
   if (machine === 'application') {
-    printLine(formatText(`start it in the application: startNode({ ${options}, machine, ... })`))
-    return printLine(formatText(`or, for a machine of defineMachine: ${start} --machine FILE ...`))
+    const [pauseOption, pauseFlag] = pausesTasks ? [' pauseTasks: true,', ' --pause-tasks'] : ['', '']
+    printLine(formatText(`start it in the application: startNode({ ${options}, machine,${pauseOption} ... })`))
+    return printLine(formatText(`or, for a machine of defineMachine: ${start} --machine FILE${pauseFlag} ...`))
   }
   const isLocal = members.every(({ address }) => isLoopback(parseAddress(address).host))
   const tls = isLocal ? '' : ` --tls-cert ${id}.crt --tls-key ${id}.key --tls-ca ca.crt --require-auth`
