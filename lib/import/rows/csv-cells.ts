@@ -5,6 +5,9 @@ import Papa from 'papaparse'
 export const quotings = ['double', 'none', 'backslash'] as const
 export type Quoting = (typeof quotings)[number]
 
+/** The delimiter of a file that somebody has typed. */
+export const spacedComma = ', '
+
 export interface CsvSyntax {
   readonly hasQuotes: boolean
   readonly delimiter: string
@@ -45,12 +48,27 @@ function recordOf(text: string, cells: string[], hasBadQuotes: boolean, syntax: 
   let at = 0
   const isQuoted = cells.map(cell => {
     const hasQuotes = syntax.hasQuotes && text[at] === '"'
-    at = hasQuotes ? text.indexOf(syntax.delimiter, at + cell.length + quotesIn(cell) + 2) + 1 : at + cell.length + 1
+    const end = hasQuotes ? text.indexOf(syntax.delimiter, at + cell.length + quotesIn(cell) + 2) : at + cell.length
+    at = end + syntax.delimiter.length
     return hasQuotes
   })
   const last = cells.length - 1
   while (!isQuoted[last] && cells[last]!.endsWith('\r')) cells[last] = cells[last]!.slice(0, -1)
+  // Editors remove the space before an empty last cell.
+  if (syntax.delimiter === spacedComma && !isQuoted[last] && cells[last]!.endsWith(',')) {
+    cells.splice(last, 1, cells[last]!.slice(0, -1), '')
+    isQuoted.push(false)
+  }
   return { text, cells, isQuoted, hasBadQuotes }
+}
+
+export function isEmptyRecord({ cells, isQuoted, hasBadQuotes }: CsvRecord): boolean {
+  return !hasBadQuotes && cells.every((cell, at) => (isQuoted[at] ? cell : cell.trim()) === '')
+}
+
+/** Where `spacedComma` is the delimiter, such a comma could either separate two cells or belong to one. */
+export function hasUnquotedComma({ cells, isQuoted }: CsvRecord): boolean {
+  return cells.some((cell, at) => !isQuoted[at] && cell.includes(','))
 }
 
 function quotesIn(cell: string): number {

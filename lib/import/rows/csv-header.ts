@@ -1,14 +1,27 @@
 // Finds the header of a CSV file. It is the first line with all columns of the key, so a title and the delimiter need
 // no guess.
 import { quoteEscaped } from '../../export/columns.ts'
-import { type CsvRecord, type CsvSyntax, type Quoting, splitCsv } from './csv-cells.ts'
+import type { NullMarker } from '../cells/null-markers.ts'
+import { findColumn } from './column-names.ts'
+import {
+  type CsvRecord,
+  type CsvSyntax,
+  hasUnquotedComma,
+  isEmptyRecord,
+  type Quoting,
+  spacedComma,
+  splitCsv
+} from './csv-cells.ts'
 
-const delimiters = [',', ';', '\t', '|']
+const delimiters = [spacedComma, ',', ';', '\t', '|']
 const titleLinesMax = 50
+/** One of this many rows must show that the rows have spaces after their commas. */
+const spacingRowsMax = 100
 
 export interface CsvOptions {
   readonly keyColumns: readonly string[]
   readonly quoting?: Quoting | undefined
+  readonly nullMarkers?: readonly NullMarker[] | undefined
   /** The name for a first column that has none in the header. */
   readonly firstColumn?: string | undefined
   /** Each row ends with a delimiter, also if the header does not. */
@@ -26,35 +39,60 @@ export interface CsvHeader {
 
 /** @throws SyntaxError */
 export function findHeader(beginning: string, options: CsvOptions): CsvHeader {
-  const { keyColumns, quoting = 'double' } = options
-  const newline = /^[^\r\n]*\r(?![\r\n])/.test(beginning.replaceAll(/"[^"]*"/g, '').trimStart()) ? '\r' : '\n'
-  let widest: readonly (string | null)[] = []
-  let start = 0
-  for (const line of beginning.split(newline, titleLinesMax)) {
-    for (const delimiter of delimiters) {
-      const syntax = { delimiter, newline, hasQuotes: quoting === 'double' } as const
-      const [record] = splitCsv(beginning.slice(start), syntax, 1)
-      if (record === undefined || record.hasBadQuotes) continue
-      const names = namesOf(record, options)
-      if (keyColumns.every(column => names.includes(column)))
-        return {
-          syntax,
-          record,
-          title: checkTitle(beginning.slice(0, start), record, syntax),
-          names: checkNames(names, options)
-        }
-      if (widest.length < 2 && names.length > widest.length) widest = names
-    }
-    start += line.length + 1
+  const { keyColumns } = options
+  let widest: CsvHeader['names'] = []
+  let inOtherCase: CsvHeader | undefined
+  for (const header of possibleHeaders(beginning, options)) {
+    const { names } = header
+    if (keyColumns.every(column => names.includes(column))) return checkHeader(header, options)
+    if (keyColumns.every(column => findColumn(column, names) !== null)) inOtherCase ??= header
+    if (widest.length < 2 && names.length > widest.length) widest = names
   }
+  if (inOtherCase !== undefined) return checkHeader(inOtherCase, options)
   if (/^\s*(?:row_to_json|to_jsonb?|json_agg)\s/.test(beginning))
     throw new SyntaxError('it begins with the heading that psql prints: run psql with -At')
-  const missing = keyColumns.find(column => !widest.includes(column))!
+  const missing = keyColumns.find(column => findColumn(column, widest) === null)!
   const found = widest.flatMap(name => (name === null ? [] : quoteEscaped(name))).join(', ')
   const unnamed = widest.length > 1 && !widest[0] ? ', and an unnamed first column, which --first-column can name' : ''
   throw new SyntaxError(
     `no header has the column ${quoteEscaped(missing)} of --key; the first row has ${found}${unnamed}`
   )
+}
+
+/** Reads each of the first lines with each delimiter. */
+function* possibleHeaders(beginning: string, options: CsvOptions): Generator<CsvHeader> {
+  const { quoting = 'double' } = options
+  const newline = /^[^\r\n]*\r(?![\r\n])/.test(beginning.replaceAll(/"[^"]*"/g, '').trimStart()) ? '\r' : '\n'
+  let start = 0
+  for (const line of beginning.split(newline, titleLinesMax)) {
+    const [title, table] = [beginning.slice(0, start), beginning.slice(start)]
+    for (const delimiter of delimiters) {
+      const syntax = { delimiter, newline, hasQuotes: quoting === 'double' } as const
+      const [record] = splitCsv(table, syntax, 1)
+      if (record === undefined || record.hasBadQuotes) continue
+      const header = { syntax, record, title, names: namesOf(record, options) }
+      if (delimiter !== spacedComma || isSpaced(header, table.slice(record.text.length), options)) yield header
+    }
+    start += line.length + 1
+  }
+}
+
+/**
+ * Whether a space follows each comma of the header, and also precedes the first value that follows a comma. A header
+ * with spaces may stand above rows without them, and a text of `--null` may have spaces in any file.
+ */
+function isSpaced({ record, syntax }: CsvHeader, rows: string, { nullMarkers = [] }: CsvOptions): boolean {
+  if (record.cells.length < 2 || hasUnquotedComma(record)) return false
+  const isValue = (cell: string): boolean => cell !== '' && !nullMarkers.some(({ text }) => text === cell.trim())
+  for (const row of splitCsv(rows, { ...syntax, delimiter: ',' }, spacingRowsMax)) {
+    const first = row.cells.findIndex((cell, at) => at > 0 && isValue(cell))
+    if (first !== -1 && !isEmptyRecord(row)) return !row.isQuoted[first] && row.cells[first]!.startsWith(' ')
+  }
+  return false
+}
+
+function checkHeader({ syntax, record, title, names }: CsvHeader, options: CsvOptions): CsvHeader {
+  return { syntax, record, title: checkTitle(title, record, syntax), names: checkNames(names, options) }
 }
 
 function namesOf({ cells, isQuoted }: CsvRecord, { firstColumn }: CsvOptions): CsvHeader['names'] {

@@ -77,6 +77,13 @@ export class JsonRows implements TextParser<ParsedRow | BadRow> {
   }
 }
 
+/** Returns the names of the fields in the complete rows of this text. @throws SyntaxError */
+export function columnsOfJson(beginning: string, isWhole: boolean): string[] {
+  const rows = jsonSplitterFor(beginning).parse(beginning, isWhole)
+  const objects = rows.filter(json => /^\s*\{/.test(json) && isValid(json))
+  return [...new Set(objects.flatMap(json => Object.keys(JSON.parse(json) as object)))]
+}
+
 function causeOf(json: string): string | null {
   if (json === '{') return 'it has only the start of an object: write each object in one line, as jq -c does'
   return !isValid(json) && isValid(json.replaceAll('\\\\', '\\')) ? `it is not JSON, because ${copyAdvice}` : null
