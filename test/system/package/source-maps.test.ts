@@ -25,6 +25,11 @@ t.test('all code of stretto has a map, apart from the benchmarks', async t => {
   )
 })
 
+t.test('without the maps, the name of a file says what it contains', async t => {
+  for (const source of ['raft/leader', 'node/requests/leader-execution', 'storage/lsm/tree', 'machine/run/executor'])
+    t.match(files.find(({ code }) => code.includes(`\n// lib/${source}.ts\n`))?.name, source.split('/')[0], source)
+})
+
 t.test('each source of a map is in the package or in the map', async t => {
   const missing = mapped.flatMap(({ name, map }) =>
     map.sources.filter((source, at) => !map.sourcesContent?.[at] && !existsSync(join(dist, dirname(name), source)))
