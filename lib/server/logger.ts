@@ -1,6 +1,7 @@
 // The node's log: JSON lines into a file or a pipe, readable lines on a terminal.
 import { openSync } from 'node:fs'
 import { type Logger, pino } from 'pino'
+import { formatLogText } from '../base/log-text.ts'
 import { formatText } from '../base/pasted-value.ts'
 import type { LogLevel } from '../options/options.ts'
 import { LineWriter } from './line-writer.ts'
@@ -60,5 +61,5 @@ function openLogFile(path: string): number {
 
 function readableMessage(line: Readonly<Record<string, unknown>>, messageKey: string): string {
   const text = line[messageKey] ?? line['event']
-  return typeof text === 'string' ? formatText(text) : ''
+  return typeof text === 'string' ? formatLogText(text) : ''
 }

@@ -10,7 +10,7 @@ const source = `import { defineMachine, effect } from 'stretto/machine'
 export default defineMachine({
   state: { mail: effect() },
   commands: { send: ({ state }, to) => state.mail(to, { id: to }) },
-  queries: { ping: () => 'pong' }
+  queries: { ping: () => 'pong', broken: () => null.field }
 })
 // Like a pool of connections, this must not keep a stopped process alive.
 setInterval(() => {}, 1000)
@@ -41,6 +41,12 @@ t.test('a cluster runs the module, with its tokens, and its effects unless they 
   t.match(await run('client', 'call', 'send', '"ada"'), { code: 0, out: 'ada\n' })
   t.match(await run('client', 'machine', 'show'), { code: 7 })
   t.match(await run('admin', 'machine', 'effects', 'mail'), { code: 0, out: 'ada\n' })
+  t.match(await run('client', 'query', 'broken'), { code: 1 })
+  await cluster.printed(/^n1 \| {5}at .*mailer\.mjs:5/m)
+  // The standard input of this process is a pipe that never ends.
+  const piped = new Running(['query', 'ping', '--token-file', file('client'), '--endpoints', `127.0.0.1:${port}`])
+  t.equal(await piped.ended(), 0)
+  t.match(piped.err, /^stretto query: warning: standard input is ignored.*\n$/)
   t.equal(await cluster.stop(), 0)
   t.notMatch(cluster.out, /mail to|greeting/)
   t.match(cluster.out, /stopped/)
@@ -53,6 +59,19 @@ t.test('a cluster runs the module, with its tokens, and its effects unless they 
   await cluster.printed(/mail to ada/)
   t.match(cluster.err, /STRETTO_ADMIN_TOKEN is ignored: did you mean STRETTO_ADMIN_TOKEN_FILE/)
   t.equal(await cluster.stop(), 0)
+})
+
+t.test('a cluster runs the ticket example', async t => {
+  const port = await freeBasePort(1)
+  const args = ['cluster', '--nodes', '1', '--base-port', String(port), '--data-dir', file('tickets')]
+  const cluster = new Running([...args, '--machine', 'examples/tickets/machine.ts'], { NODE_OPTIONS: '--import tsx' })
+  t.teardown(() => cluster.stop())
+  await cluster.printed(/stretto machine show/)
+  for (const name of ['hold', 'buy']) {
+    const order = '{"id":"A7","buyer":"ada@example.com"}'
+    t.match(await runCommand(['call', name, order, '--endpoints', `127.0.0.1:${port}`]), { code: 0 }, name)
+  }
+  await cluster.printed(/to ada@example.com: You have bought seat A7/)
 })
 
 t.test('a mistake gets one line, and leaves no data', async t => {

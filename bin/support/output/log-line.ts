@@ -1,4 +1,5 @@
 // Formats a JSON line of a node's log for a terminal: local time, level and message.
+import { formatLogText } from '../../../lib/base/log-text.ts'
 import { formatText, styled } from './print.ts'
 
 const colourOfLevel: Readonly<Record<string, 'red' | 'yellow' | 'gray'>> = {
@@ -22,7 +23,7 @@ export function readableLine(line: string): string {
   const text = 'msg' in value ? value.msg : 'event' in value ? value.event : ''
   const level = Object.hasOwn(colourOfLevel, value.level) ? colourOfLevel[value.level] : undefined
   const mark = value.level === 'info' ? '' : `${level === undefined ? value.level : styled(level, value.level)}: `
-  return `${time}${mark}${formatText(String(text))}`
+  return `${time}${mark}${formatLogText(String(text))}`
 }
 
 /** `HH:MM:SS`, as `stretto start` prints it on a terminal. */

@@ -27,6 +27,9 @@ export class CommandError extends Error {
   }
 }
 
+/** Its message is never shortened, because it comes from the user's own program. */
+export class VerbatimError extends CommandError {}
+
 const exitOfCode: Readonly<Partial<Record<ErrorCode, number>>> = {
   CONDITION_FAILED: exitCode.conditionFailed,
   FENCED: exitCode.conditionFailed,
@@ -65,6 +68,7 @@ export function refuseLostResponse({ revision, resultGone }: PutResult<unknown>)
  * The message for any thrown value. For a write with an unknown outcome it says that the write may have been applied.
  */
 export function errorLine(error: unknown): string {
+  if (error instanceof VerbatimError) return error.message
   if (error instanceof StrettoError && error.fate === 'unknown') {
     const operation = error.operationId === undefined ? '' : ` (operation ${error.operationId})`
     return `${errorText(error)}; the write may have been applied${operation}`

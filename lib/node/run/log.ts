@@ -1,5 +1,6 @@
 // What a node logs to, and how much.
 import type { Env } from '../../base/env.ts'
+import { formatLogText } from '../../base/log-text.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 
 /** Receives the log of a node: a pino logger, `console`, or any other object with these methods. */
@@ -19,9 +20,9 @@ export const silentLog: NodeLog = { info: () => {}, warn: () => {}, error: () =>
 export const logMethods = ['debug', 'info', 'warn', 'error'] as const
 
 const consoleLog: NodeLog = {
-  info: (_, text) => console.info(text),
-  warn: (_, text) => console.warn(text),
-  error: (_, text) => console.error(text)
+  info: (_, text) => console.info(formatLogText(text)),
+  warn: (_, text) => console.warn(formatLogText(text)),
+  error: (_, text) => console.error(formatLogText(text))
 }
 
 /**
