@@ -5,20 +5,24 @@ import { Draws } from './model/draws.ts'
 import { ModelRun } from './model/model-run.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 64)
+const runsPerTest = 8
 const firstSeed = Number(process.env['FC_SEED'] ?? 1)
 t.setTimeout(600_000 + runs * 1_000)
 
-t.test('a leader gives true results and fates, and runs all tasks and live queries once faults have ended', async t => {
-  const reached = new Set<string>()
-  for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
-    const draws = new Draws(seed)
-    try {
-      new ModelRun(draws).check()
-    } catch (error) {
-      return void t.error(error, `FC_SEED=${seed} begins with this run, which has: ${[...draws.faults].join(', ')}`)
+const reached = new Set<string>()
+
+// Small tests let `mutants:random` repeat only the runs that reach a mutant.
+for (let from = firstSeed; from < firstSeed + runs; from += runsPerTest) {
+  t.test(`a leader follows the model in ${runsPerTest} runs from seed ${from}`, async t => {
+    for (let seed = from; seed < from + runsPerTest; seed++) {
+      const draws = new Draws(seed)
+      t.doesNotThrow(() => new ModelRun(draws).check(), `FC_SEED=${seed}, with: ${[...draws.faults].join(', ')}`)
+      for (const situation of draws.reached) reached.add(situation)
     }
-    for (const situation of draws.reached) reached.add(situation)
-  }
+  })
+}
+
+t.test('results and fates are true, and all tasks and live queries catch up, after every kind of fault', async t => {
   t.strictSame([...reached].sort(), [
     'a cancelled call',
     'a read error',
@@ -26,6 +30,7 @@ t.test('a leader gives true results and fates, and runs all tasks and live queri
     'a refused request that has taken effect',
     'a repeated effect',
     'a request with several records',
+    'a stored result',
     'an interrupted read',
     'an outdated outcome',
     'the limit of credit',

@@ -27,10 +27,11 @@ export class Draws extends Random {
   /** The situations that this run has reached. The test checks that the generators reach all of them. */
   readonly reached = new Set<string>()
   haveFaultsEnded = false
+  readonly #firstItems = new Map<string, unknown>()
 
   constructor(seed: number) {
     super(seed, 'machine model')
-    this.hasLargeRows = seed % 20 === 0
+    this.hasLargeRows = seed % 32 === 20
     const share = this.hasLargeRows ? 0.1 : this.pick([0, 0.15, 0.3, 0.3, 0.6])
     const drawn = faultKinds.filter(() => this.chance(share))
     this.faults = new Set(this.hasLargeRows ? [...drawn, 'stalled commits'] : drawn)
@@ -42,6 +43,12 @@ export class Draws extends Random {
 
   several<Item>(countMax: number, draw: () => Item): Item[] {
     return Array.from({ length: 1 + this.below(countMax) }, draw)
+  }
+
+  /** Returns the first item that was given with this name. */
+  once<Item>(name: string, item: Item): Item {
+    if (!this.#firstItems.has(name)) this.#firstItems.set(name, item)
+    return this.#firstItems.get(name) as Item
   }
 
   /** Whether this run has one of these kinds of faults. */

@@ -1,5 +1,5 @@
 // A machine whose rules perform drawn scripts. The sequential model performs the same scripts on plain maps.
-import { defineMachine, effect, type RuleContext, refusal, table, timer } from '../../../lib/machine/machine.ts'
+import { defineMachine, effect, type RuleContext, refusal, shared, table, timer } from '../../../lib/machine/machine.ts'
 import type { Draws } from './draws.ts'
 
 export const timerNames = ['alarm', 'bell'] as const
@@ -131,6 +131,16 @@ function perform(context: Context, id: string, operations: readonly Operation[])
   return { date: +context.now, seen: operations.map((each, at) => performOne(context, each, `${id}.${at}`)) }
 }
 
+function readAll(context: object, reads: readonly Read[]): unknown {
+  try {
+    return reads.map(read => performOne(context as Context, read, ''))
+  } catch {
+    return 'a query that has caught the fault of a read must not answer'
+  }
+}
+
+const readShared = shared(readAll)
+
 /** @param onRun - Lets a rule take time. */
 export function scriptedMachine(draws: Draws, onRun: () => void) {
   const ring = (name: TimerName) => (context: Context & { due: Date }, key: number) => {
@@ -158,7 +168,10 @@ export function scriptedMachine(draws: Draws, onRun: () => void) {
       }
     },
     queries: {
-      read: (context, reads: readonly Read[]) => reads.map(read => performOne(context as Context, read, '')),
+      read: readAll,
+      /** A viewer has access while the row with its number is absent. */
+      view: ({ state }, [viewer, reads]: [number, readonly Read[]]) =>
+        state.rows.get(viewer) === undefined ? readShared(reads) : 'denied',
       journal: ({ state }, from: number) => state.journal.list({ from }).map(({ value }) => value)
     },
     timers: { alarm: ring('alarm'), bell: ring('bell') }

@@ -9,6 +9,8 @@ export class SequentialModel {
   effects = new Map<string, string>()
   /** An administrator has cancelled these effects, which may have begun before. */
   readonly cancelledEffects = new Set<string>()
+  /** The script that has succeeded with each idempotency key. All calls of a run are within one day. */
+  readonly receipts = new Map<string, { readonly id: string; readonly result: unknown }>()
   journalLength = 0
   timerDelayMsMax = 0
   #rows = new Map<number, number>()

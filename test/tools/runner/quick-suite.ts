@@ -33,7 +33,7 @@ export const strongFiles: readonly string[] = Object.entries({
   server: 'early-query released-resources',
   'server/auth': 'logins',
   sim: 'schedules',
-  'sim/defined': 'property',
+  'sim/defined': 'limits property',
   state: 'exactly-once session',
   'state/application': 'table-machine',
   'state/kv': 'commands power-cut quotas transaction',
