@@ -1,0 +1,24 @@
+// The indexes that one release declares. Only such a release can read an index, or refuse a value for it.
+import { refuseInput } from '../../../base/errors.ts'
+import type { IndexDeclaration } from '../../../state/machine-indexes.ts'
+import type { DeclaredState } from '../../definition.ts'
+import { IndexShape } from './index-shape.ts'
+import { storedIndexesMax } from './stored-indexes.ts'
+
+export interface ReleaseIndex extends IndexDeclaration {
+  /** Its name under `by`. */
+  readonly member: string
+  readonly shape: IndexShape
+}
+
+/** @throws StrettoError BAD_REQUEST */
+export function indexesOfState(state: DeclaredState): ReleaseIndex[] {
+  const all = Object.entries(state).flatMap(([table, { indexes = [] }]) =>
+    indexes.map(({ name, fields, isUnique }) => {
+      const definition = [table, ...fields].join(' ')
+      return { name: `${table}.by.${name}`, member: name, definition, isUnique, shape: new IndexShape(definition) }
+    })
+  )
+  if (all.length <= storedIndexesMax) return all
+  refuseInput(`the machine declares ${all.length} indexes; the limit is ${storedIndexesMax}`)
+}
