@@ -1,0 +1,59 @@
+// Stores what becomes of an effect when its attempt has ended. A result reaches its rule exactly once.
+//
+// The outcome that removes the effect also stores its result, as a task of the kind `result` with the same name. That
+// task runs like a timer. So a rule that throws, ends its process or is missing from a release never repeats the call.
+import { packValue } from '../values.ts'
+import type { HandlerCall, HandlerResult } from './handler-call.ts'
+import { decodeRowKey, encodeRowKey, keySpace, nameIn, taskGroupOf } from './keys.ts'
+import type { WritableRows } from './stored-rows.ts'
+import type { TaskRunnerParts, TaskTurn } from './task-runner.ts'
+import { deleteTask, failedTask, newTask, postponedTask, putTask, randomSeed, readTask, type Task } from './tasks.ts'
+
+export interface EndedAttempt extends HandlerCall {
+  /** Null if the leader has withdrawn the attempt, which then does not count. */
+  readonly result: HandlerResult | null
+}
+
+/** It always writes a row, because only an applied outcome frees the slot of the attempt. */
+export function storeEffectEnd(parts: TaskRunnerParts, ended: EndedAttempt, turn: TaskTurn): void {
+  const { pending, host } = parts
+  const { group, key } = ended.task
+  const stored = turn.step(() => {
+    const current = readTask(pending, group, key)
+    // An administrator may have cancelled the effect.
+    if (current === null) pending.put(keySpace.task + group + key, null)
+    else updateEffect(pending, current, ended, turn.date)
+    return current !== null && ended.keepsResult && isFinal(ended) ? putResult(parts, ended, turn.date) : null
+  })
+  if (stored === null) return
+  // The data alone may fill a step. This one reads no rows, so nothing can separate it from the first.
+  turn.step(() => pending.put(keySpace.data + stored.group + stored.key, ended.data))
+  if (!host.monitors.result.has(nameIn(group)))
+    ended.monitor.warn('undeclared', 'has a result, which waits until a release has its function in `results`')
+}
+
+/** The work of a handler whose value cannot be stored is done, and must not be repeated. */
+function isFinal({ result, task, settings }: EndedAttempt): boolean {
+  return result !== null && (result.ok || result.cause === 'unstorable' || task.failures + 1 >= settings.attemptsMax)
+}
+
+function updateEffect(rows: WritableRows, current: Task, ended: EndedAttempt, date: number): void {
+  const { task, result } = ended
+  // A later request has taken the id. It joins the end of the queue, so that a busy id starves no other.
+  if (current.seed !== task.seed) putTask(rows, { ...postponedTask(current, date, 0), losses: 0 }, current)
+  else if (result === null) putTask(rows, { ...current, isNoted: false }, current)
+  else if (result.ok || isFinal(ended)) deleteTask(rows, current)
+  else putTask(rows, failedTask(current, result.error, date), current)
+}
+
+function putResult({ pending, host }: TaskRunnerParts, { task, result }: EndedAttempt, date: number): Task {
+  const group = taskGroupOf('result', nameIn(task.group))
+  // An effect from a release without the rule may have its id as its seed, and others know that id.
+  const seed = task.awaitsResult ? task.seed : randomSeed(host.env)
+  // With `again`, an earlier result of the same id may still wait.
+  const key = readTask(pending, group, task.key) === null ? task.key : encodeRowKey(seed)
+  const stored = newTask({ group, key, seed, due: date, hasFixedDate: false }, date)
+  putTask(pending, stored, null)
+  pending.put(keySpace.result + group + key, packValue({ id: decodeRowKey(task.key), ...result }))
+  return stored
+}
