@@ -4,6 +4,7 @@ import { NextCaches } from './caches.ts'
 import { defineCacheHandler } from './handler.ts'
 import type { CacheHandler } from './interfaces.ts'
 
+export type * from './inferred-types.ts'
 export type { CacheHandler, ComponentCache, ResponseCache } from './interfaces.ts'
 
 /** Options of a cache handler. */

@@ -1,6 +1,6 @@
 // Asks the compiler for the exports of the package and for their members. The generator is our own because TypeDoc and
 // API Extractor need the JavaScript interface of TypeScript 6, which the native compiler does not have.
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import {
@@ -42,7 +42,14 @@ export class PublicApi {
     const config = join(root, 'tsconfig.json')
     this.#project = this.#api.updateSnapshot({ openProjects: [config] }).getProject(config)!
     this.checker = this.#project.checker
-    this.exports = entryModules().flatMap(module => this.#exportsOf(module))
+    // These exports exist only for the compiler. A page can still describe one, by naming its module.
+    const inferred = entryModules()
+      .map(module => module.replace(/[^/]+$/, 'inferred-types'))
+      .filter(module => existsSync(join(root, `lib/${module}.ts`)))
+      .flatMap(module => this.#exportsOf(module).map(({ symbol }) => symbol))
+    this.exports = entryModules()
+      .flatMap(module => this.#exportsOf(module))
+      .filter(({ symbol }) => !inferred.includes(symbol))
   }
 
   close(): void {

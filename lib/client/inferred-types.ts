@@ -1,0 +1,10 @@
+// Applications need not import these types, but the compiler names them in the declarations that it infers.
+
+export type { AsyncItems } from './core/queued-iterator.ts'
+export type { WithTimings } from './core/timings.ts'
+export type { RangeItem } from './read/range.ts'
+export type { Issue as SchemaIssue } from './schema.ts'
+export type { KeyTests, LeaseTest, NumberTest, RangeTests, ValueTest } from './txn/comparisons.ts'
+export type { TxnAnswer } from './txn/encode-txn.ts'
+export type { CounterKeyFor } from './txn/number-commands.ts'
+export type { ResponsesOf } from './txn/txn.ts'

@@ -1,0 +1,12 @@
+// Applications need not import these types, but the compiler names them in the declarations that it infers.
+
+export type { NameOf, QueryValueOf, StepsOf, ValueAt } from './definition/field-types.ts'
+export type { FieldsOf } from './definition/index-options.ts'
+export type {
+  FieldNameOf,
+  FilterOf,
+  FilterOptionsOf,
+  GroupValueOf,
+  GroupValuesOf,
+  UniqueValuesOf
+} from './query/filter-types.ts'

@@ -1,0 +1,4 @@
+// Applications need not import these types, but the compiler names them in the declarations that it infers.
+
+export type { ReplicaView } from './defined/workload.ts'
+export type { CallKind, KvWorkloadOptions } from './workload/kv.ts'
