@@ -275,7 +275,7 @@ class StateReader {
   }
 }
 
-/** The saved state of an embedded machine (layout: docs/internals/disk-format.md, "The state"). */
+/** The saved state of an embedded machine (layout: docs/reference/file-formats.md, "The state"). */
 function readEmbedded(name: string, bytes: Uint8Array): StateCheck {
   const corrupt = (text: string): StateCheck => ({
     ...blank,

@@ -65,9 +65,8 @@ t.test('mutants change only the code of the product, and no test', async t => {
 })
 
 t.test('the documented bugs of other systems are planted', async t => {
-  const text = readFileSync(`${root}/docs/internals/simulator.md`, 'utf8')
-  const section = text.slice(text.indexOf('## Bugs of other systems'), text.indexOf('## A model of the consensus core'))
-  const named = [...section.matchAll(/`([a-z]+(?:-[a-z]+){2,})`/g)].map(([, name]) => name)
+  const text = readFileSync(`${root}/test/tools/mutants/README.md`, 'utf8')
+  const named = [...text.matchAll(/`([a-z]+(?:-[a-z]+){2,})`/g)].map(([, name]) => name)
   const names = planted.map(({ name }) => name)
   t.same(
     named.filter(name => !names.includes(name!)),
