@@ -25,12 +25,14 @@ for (let from = firstSeed; from < firstSeed + runs; from += runsPerTest) {
 t.test('results and fates are true, and all tasks and live queries catch up, after every kind of fault', async t => {
   t.strictSame([...reached].sort(), [
     'a cancelled call',
+    'a final failure',
     'a read error',
     'a refusal for lack of space',
     'a refused request that has taken effect',
     'a repeated effect',
     'a request with several records',
     'a stored result',
+    'an index that is being built',
     'an interrupted read',
     'an outdated outcome',
     'the limit of credit',

@@ -1,7 +1,7 @@
 // Clients that send, lose, repeat and resolve batches of calls. Each answer and each fate must agree with the log.
 import assert from 'node:assert/strict'
 import { readU32, writeU32 } from '../../../lib/base/bytes.ts'
-import { codeOfNumber, hasCode } from '../../../lib/base/errors.ts'
+import { codeOfNumber, hasCode, type StrettoError } from '../../../lib/base/errors.ts'
 import type { RefusedWrite, WriteResult } from '../../../lib/node/write-result.ts'
 import { type CommandResult, isForgotten, type RecordResult } from '../../../lib/protocol/command-result.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
@@ -17,7 +17,7 @@ import {
   writeCommandHeader
 } from '../../../lib/protocol/record.ts'
 import { resolveProposal, sessionOf } from '../../helpers/machine/machine-harness.ts'
-import { drawCall, type ModelCall, resultOf } from './calls.ts'
+import { checkUnavailable, drawCall, type ModelCall, resultOf } from './calls.ts'
 import type { Draws } from './draws.ts'
 import type { AppendedRecord, ModelLeader } from './leader.ts'
 import type { SequentialModel } from './sequential-model.ts'
@@ -136,7 +136,8 @@ export class Callers {
     } else {
       assert.ok(record.time <= request.deadline, 'a late call does not run')
       const value = resultOf(result)
-      if (!(draws.has('read errors') && hasCode(value, 'UNAVAILABLE'))) call.check(value, record)
+      if (!hasCode(value, 'UNAVAILABLE')) call.check(value, record)
+      else checkUnavailable(draws, value as StrettoError)
     }
   }
 
@@ -185,7 +186,7 @@ export class Callers {
     assert.equal(request.answer, null, 'a request is answered once')
     request.answer = result
     if (result.kind !== 'answer' || result.answer.each === null) {
-      const hasCause = this.#draws.has('elections', 'full disk', 'evicted sessions', 'lost requests')
+      const hasCause = this.#draws.has('elections', 'handovers', 'full disk', 'evicted sessions', 'lost requests')
       return assert.ok(hasCause, 'a request is refused only for a cause')
     }
     const { serial, count, each } = result.answer

@@ -15,7 +15,9 @@ const faultKinds = [
   'lost requests',
   'short timeouts',
   'slow rules',
-  'failing tasks'
+  'failing tasks',
+  'handovers',
+  'changed indexes'
 ] as const
 
 export type FaultKind = (typeof faultKinds)[number]

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Env } from '../../../lib/base/env.ts'
 import type { EffectAttempt } from '../../../lib/machine/machine.ts'
 import type { Draws } from './draws.ts'
-import { type EffectName, effectNames, intendedBug } from './scripts.ts'
+import { attemptsMax, type EffectName, effectNames, intendedBug } from './scripts.ts'
 import type { SequentialModel } from './sequential-model.ts'
 
 interface HandlerCall extends EffectAttempt {
@@ -15,6 +15,7 @@ interface HandlerCall extends EffectAttempt {
 const concurrency = 2
 
 export class Handlers {
+  hasDrainTimedOut = false
   readonly #draws: Draws
   readonly #model: SequentialModel
   readonly #calls: HandlerCall[] = []
@@ -37,19 +38,34 @@ export class Handlers {
   }
 
   checkEnd(): void {
-    const { effects, cancelledEffects } = this.#model
-    const succeeded = new Set(this.#calls.filter(({ state }) => state === 'succeeded').map(({ data }) => data))
     assert.deepEqual([...this.#violations], [])
     assert.ok(!this.#calls.some(isRunning), 'a handler that hangs is aborted')
-    for (const [effect, data] of effects)
-      assert.ok(succeeded.has(data) || cancelledEffects.has(effect), `the effect ${effect} has run`)
+    for (const [data, { name, isWithdrawn }] of this.#model.effects) {
+      const calls = this.#calls.filter(call => call.data === data)
+      const hasSucceeded = calls.at(-1)?.state === 'succeeded'
+      const result = this.#model.results.get(data)
+      if (result === undefined) assert.ok(isWithdrawn || (name === 'mail' && hasSucceeded), `${name} ${data} has ended`)
+      else if (result.ok) assert.ok(hasSucceeded && result.value === data, 'a rule gets the value of the handler')
+      else if (result.cause === 'lost') assert.ok(this.#mayLoseAttempts)
+      else {
+        const { attempt, state } = calls.at(-1)!
+        assert.deepEqual([attempt, state], [attemptsMax, result.cause === 'threw' ? 'failed' : 'running'])
+        this.#draws.reached.add('a final failure')
+      }
+    }
+  }
+
+  get #mayLoseAttempts(): boolean {
+    return this.#draws.has('elections', 'evicted sessions') || this.hasDrainTimedOut
   }
 
   #handle(env: Env, call: HandlerCall): unknown {
     this.#check(call)
     this.#calls.push(call)
     const draws = this.#draws
-    const end = draws.strikes('failing tasks', 0.3) ? draws.pick(['failed', 'failed', 'running']) : 'succeeded'
+    // A second attempt begins after most faults have ended.
+    const fails = draws.strikes('failing tasks', 0.4) || (call.attempt === 2 && draws.chance(0.5))
+    const end = fails ? draws.pick(['failed', 'failed', 'running']) : 'succeeded'
     if (end !== 'running' && draws.chance(0.3)) {
       call.state = end
       if (end === 'failed') throw intendedBug
@@ -73,11 +89,12 @@ export class Handlers {
     const earlier = this.#calls.filter(call => call.data === data)
     const running = this.#calls.filter(call => call.name === name && isRunning(call))
     if (earlier.length > 0) this.#draws.reached.add('a repeated effect')
-    expect(this.#model.effects.get(`${name} ${id}`) === data, 'an effect is committed, and has its id and data')
+    expect(this.#model.effects.get(data)?.id === id, 'an effect is committed, and has its id and data')
+    expect(!this.#model.results.has(data), 'no call follows the result')
     expect(running.length < concurrency, 'effects keep their concurrency')
     expect(!running.some(call => call.id === id), 'an effect does not run beside itself')
-    if (this.#draws.has('elections', 'evicted sessions')) return
-    expect(!earlier.some(({ state }) => state === 'succeeded'), 'one executor repeats no effect that has succeeded')
+    if (this.#mayLoseAttempts) return
+    expect(!earlier.some(({ state }) => state === 'succeeded'), 'only a lost leader repeats a success')
     expect(attempt === earlier.length + 1, 'attempts are counted')
   }
 }

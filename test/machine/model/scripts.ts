@@ -1,9 +1,20 @@
 // A machine whose rules perform drawn scripts. The sequential model performs the same scripts on plain maps.
-import { defineMachine, effect, type RuleContext, refusal, shared, table, timer } from '../../../lib/machine/machine.ts'
+import {
+  defineMachine,
+  type EffectResult,
+  effect,
+  type RuleContext,
+  refusal,
+  shared,
+  table,
+  timer
+} from '../../../lib/machine/machine.ts'
 import type { Draws } from './draws.ts'
 
 export const timerNames = ['alarm', 'bell'] as const
-export const effectNames = ['mail', 'hook'] as const
+/** A mail has a derived id. The others have a few own ids and a rule for their results, and a sync has `again`. */
+export const effectNames = ['mail', 'payment', 'sync'] as const
+export const attemptsMax = 2
 export type TimerName = (typeof timerNames)[number]
 export type EffectName = (typeof effectNames)[number]
 
@@ -16,15 +27,16 @@ export interface Selection {
 
 export type Read =
   | { readonly kind: 'get'; readonly key: number }
-  | { readonly kind: 'list'; readonly selection: Selection }
+  | { readonly kind: 'list' | 'rank'; readonly selection: Selection }
   | { readonly kind: 'due'; readonly name: TimerName; readonly key: number }
 
 export type Operation =
   | Read
   | { readonly kind: 'add' | 'delete'; readonly key: number }
+  | { readonly kind: 'seat'; readonly key: number; readonly seat: number }
   | { readonly kind: 'fill'; readonly bytes: number }
   | { readonly kind: 'at' | 'after' | 'cancel'; readonly name: TimerName; readonly key: number; readonly ms: number }
-  | { readonly kind: 'request'; readonly name: EffectName }
+  | { readonly kind: 'request'; readonly name: EffectName; readonly key: number }
 
 export interface Script {
   readonly id: string
@@ -39,26 +51,33 @@ export interface Trace {
   readonly seen: readonly unknown[]
 }
 
+type Occasion =
+  | { readonly name: TimerName; readonly key: number; readonly due: number }
+  | { readonly name: EffectName; readonly data: string; readonly result: EffectResult }
+
 /** The run of a rule that no client has called. */
-export interface JournalEntry extends Trace {
-  readonly name: TimerName
-  readonly key: number
-  readonly due: number
-}
+export type JournalEntry = Occasion & Trace
 
 export const intendedBug = new Error('the script asks for a failure')
 export const keyCount = 6
 
 const state = {
-  rows: table<{ count: number }, number>(),
+  rows: table<{ count: number }, number>().indexed({ indexes: { count: ['count'] } }),
+  seats: table<{ seat: number }, number>().indexed({ unique: { seat: ['seat'] } }),
   filler: table<Uint8Array>(),
   journal: table<JournalEntry, number>(),
   lengths: table<number>(),
   alarm: timer<number>(),
   bell: timer<number>(),
   mail: effect<string>(),
-  hook: effect<string>()
+  payment: effect<string>({ attempts: attemptsMax }),
+  sync: effect<string>({ attempts: attemptsMax })
 }
+
+/** Its index has the same order, but another definition, so it must be built anew. */
+const otherRows = table<{ count: number; absent?: number }, number>().indexed({
+  indexes: { count: ['count', 'absent'] }
+})
 
 type Context = RuleContext<typeof state>
 
@@ -68,11 +87,12 @@ export function roundedDate(date: number, ms: number): number {
 }
 
 /** A timer sets only timers with lower keys, so all chains end. */
-export function operationsOfTimer(key: number): readonly Operation[] {
+export function operationsOn(occasion: Occasion): readonly Operation[] {
+  const key = 'key' in occasion ? occasion.key : 2
   const all: Operation[] = [
     { kind: 'add', key },
-    { kind: 'list', selection: { from: 0, to: keyCount, reverse: false, limit: keyCount } },
-    { kind: 'request', name: 'mail' },
+    { kind: 'rank', selection: { from: 0, to: keyCount, reverse: false, limit: keyCount } },
+    { kind: 'request', name: effectNames[key % effectNames.length]!, key: 0 },
     { kind: 'after', name: 'bell', key: key - 2, ms: 0 },
     { kind: 'cancel', name: 'alarm', key: 0, ms: 0 }
   ]
@@ -80,7 +100,7 @@ export function operationsOfTimer(key: number): readonly Operation[] {
 }
 
 export function drawRead(draws: Draws): Read {
-  const [kind, key] = [draws.pick(['get', 'list', 'list', 'due']), draws.below(keyCount)]
+  const [kind, key] = [draws.pick(['get', 'list', 'rank', 'due']), draws.below(keyCount)]
   if (kind === 'get') return { kind, key }
   if (kind === 'due') return { kind, name: draws.pick(timerNames), key }
   const [from, to] = [draws.pick([0, key]), draws.pick([keyCount, draws.below(keyCount)])]
@@ -89,11 +109,24 @@ export function drawRead(draws: Draws): Read {
 
 export function drawScript(draws: Draws, id: string): Script {
   const operations = draws.several(4, (): Operation => {
-    const kind = draws.pick(['read', 'read', 'add', 'add', 'delete', 'at', 'after', 'cancel', 'request'])
+    const kind = draws.pick([
+      'read',
+      'read',
+      'add',
+      'add',
+      'delete',
+      'at',
+      'after',
+      'cancel',
+      'request',
+      'request',
+      'seat'
+    ])
     const key = draws.below(keyCount)
     if (kind === 'read') return drawRead(draws)
     if (kind === 'add' || kind === 'delete') return { kind, key }
-    if (kind === 'request') return { kind, name: draws.pick(effectNames) }
+    if (kind === 'seat') return { kind, key, seat: draws.below(keyCount) }
+    if (kind === 'request') return { kind, name: draws.pick(effectNames), key: key % 3 }
     return { kind, name: draws.pick(timerNames), key, ms: draws.pick([0, 10, 200, 200, 60_000]) }
   })
   if (draws.hasLargeRows && draws.chance(0.6)) operations.push({ kind: 'fill', bytes: draws.pick([70_000, 1_000_000]) })
@@ -108,6 +141,13 @@ function performOne({ state, now }: Context, operation: Operation, label: string
       return state.rows.get(operation.key)?.count
     case 'list':
       return state.rows.list(operation.selection).map(({ key, value }) => [key, value.count])
+    case 'rank': {
+      const { from, reverse, limit } = operation.selection
+      const rows = state.rows.by.count.list({ bounds: { count: { gte: from } }, reverse, limit })
+      return rows.map(({ key, value }) => [key, value.count])
+    }
+    case 'seat':
+      return state.seats.set(operation.key, { seat: operation.seat })
     case 'due':
       return state[operation.name].get(operation.key)?.getTime()
     case 'add':
@@ -123,7 +163,8 @@ function performOne({ state, now }: Context, operation: Operation, label: string
     case 'cancel':
       return state[operation.name].cancel(operation.key)
     case 'request':
-      return state[operation.name](label)
+      if (operation.name === 'mail') return state.mail(label)
+      return state[operation.name](label, { id: `${operation.key}`, again: operation.name === 'sync' })
   }
 }
 
@@ -143,16 +184,16 @@ const readShared = shared(readAll)
 
 /** @param onRun - Lets a rule take time. */
 export function scriptedMachine(draws: Draws, onRun: () => void) {
-  const ring = (name: TimerName) => (context: Context & { due: Date }, key: number) => {
+  const record = (context: Context, occasion: Occasion): void => {
     const { journal, lengths } = context.state
     const position = lengths.get('journal') ?? 0
     onRun()
     lengths.set('journal', position + 1)
-    journal.set(position, { name, key, due: +context.due, ...perform(context, `${position}`, operationsOfTimer(key)) })
+    journal.set(position, { ...occasion, ...perform(context, `${position}`, operationsOn(occasion)) })
     if (draws.strikes('failing tasks', 0.2)) throw intendedBug
   }
   return defineMachine({
-    state,
+    state: draws.strikes('changed indexes', 0.5) ? { ...state, rows: otherRows as never } : state,
     refusals: { AS_ASKED: refusal<Trace>() },
     commands: {
       run(context, { id, operations, ending }: Script) {
@@ -174,6 +215,13 @@ export function scriptedMachine(draws: Draws, onRun: () => void) {
         state.rows.get(viewer) === undefined ? readShared(reads) : 'denied',
       journal: ({ state }, from: number) => state.journal.list({ from }).map(({ value }) => value)
     },
-    timers: { alarm: ring('alarm'), bell: ring('bell') }
+    timers: {
+      alarm: (context, key) => record(context, { name: 'alarm', key, due: +context.due }),
+      bell: (context, key) => record(context, { name: 'bell', key, due: +context.due })
+    },
+    results: {
+      payment: (context, data, result) => record(context, { name: 'payment', data, result }),
+      sync: (context, data, result) => record(context, { name: 'sync', data, result })
+    }
   })
 }
