@@ -34,15 +34,9 @@ for (const name of chosen) {
   const rows = [...results, ...(secondMetric ? results.map(result => comparedBy(result, secondMetric)) : [])]
   const before = readFileSync(page, 'utf8')
   assert(placeOf(name).test(before), `the performance page has a place for ${name}`)
-  const text = before.replace(placeOf(name), () =>
-    markdownReport(runs.map(commandOf).join('\n'), reports[0]!.machine, rows)
-  )
+  const text = before.replace(placeOf(name), () => markdownReport(reports[0]!.machine, rows))
   writeFileSync(page, text)
   writeFileSync(new URL('docs/core/performance.svg', rootDirectory), publishedChart(text))
-}
-
-function commandOf({ options, env = {} }: PublishedRun): string {
-  return [...Object.entries(env).map(pair => pair.join('=')), `npm run bench -- --workloads ${options}`].join(' ')
 }
 
 function measure(name: string, { options, label, env }: PublishedRun): Pick<BenchReport, 'machine' | 'results'> {

@@ -39,7 +39,7 @@ function cellsOf(line: string): string[] {
 }
 
 function chartRowOf(group: string, [title = '', figure = '']: readonly string[], cell: string): ChartRow | null {
-  const found = /^(\S+) \((\S+) to (\S+)\) ?(equal|undecided)?/.exec(cell.replaceAll(',', ''))
+  const found = /^(\S+) \((\S+)–(\S+)\) ?(equal|undecided)?/.exec(cell.replaceAll(',', ''))
   if (found === null) return null
   const ratio = { median: Number(found[1]), min: Number(found[2]), max: Number(found[3]) }
   const label = figure.startsWith('CPU time') ? `${title}, CPU time` : title

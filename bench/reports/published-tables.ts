@@ -1,5 +1,6 @@
 // The tables of the performance page. Their rounds are fixed here, so that nobody measures until a result looks good.
 // Each number is even, so all systems go first equally often. With six, a lone caller runs twice in each instance.
+// No run sets a duration, so turns and warm-up are those that docs/internals/benchmarks.md describes.
 import { costMetric, type Metric } from '../runner/metric.ts'
 import { transferCpuTime } from '../workloads/transfer/transfer.ts'
 
@@ -17,26 +18,24 @@ export interface PublishedTable {
   readonly secondMetric?: Metric
 }
 
-const sixRounds = '--rounds 6 --duration 1s'
-/** A put of 1 MiB can take half a second, so it needs longer turns. */
-const largeRounds = '--rounds 6 --duration 2s'
+const sixRounds = '--rounds 6'
 const tunedGlibc = { MALLOC_MMAP_THRESHOLD_: '4194304', MALLOC_TRIM_THRESHOLD_: '33554432' }
 
 const oneRun = (options: string): PublishedTable => ({ runs: [{ options }] })
-const valuesOf = (size: string, keys: number, rounds: string): string =>
-  `put,get --value-size ${size} --keys ${keys} --in-flight 16 --connections 1 --peer etcd ${rounds}`
+const valuesOf = (size: string, keys: number): string =>
+  `put,get --value-size ${size} --keys ${keys} --in-flight 16 --connections 1 --peer etcd ${sixRounds}`
 const getsOf = (keys: number): string => `get --keys ${keys} --in-flight 256 --connections 1 ${sixRounds}`
 
 /** Each name marks a place in the page. */
 export const publishedTables: Readonly<Record<string, PublishedTable>> = {
-  lone: oneRun('first-puts,put,get --in-flight 1 --peer etcd --rounds 8 --duration 1s'),
+  lone: oneRun('first-puts,put,get --in-flight 1 --peer etcd --rounds 8'),
   calls: oneRun(`put,get,range100 --in-flight 64,1000 --connections 16 --peer etcd,redis ${sixRounds}`),
   ycsb: oneRun(`ycsb-a,ycsb-c,ycsb-e --in-flight 64 --connections 16 --peer etcd ${sixRounds}`),
-  values: { runs: [{ options: valuesOf('64KiB', 4_096, sixRounds), label: '64 KiB' }] },
+  values: { runs: [{ options: valuesOf('64KiB', 4_096), label: '64 KiB' }] },
   large: {
     runs: [
-      { options: valuesOf('1MiB', 256, largeRounds), label: '1 MiB' },
-      { options: valuesOf('1MiB', 256, largeRounds), label: '1 MiB, tuned glibc', env: tunedGlibc }
+      { options: valuesOf('1MiB', 256), label: '1 MiB' },
+      { options: valuesOf('1MiB', 256), label: '1 MiB, tuned glibc', env: tunedGlibc }
     ]
   },
   keys: {
@@ -50,7 +49,7 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
   failover: oneRun(`failover,restart --peer etcd ${sixRounds}`),
   quiet: oneRun(`quiet --peer postgres-prepared ${sixRounds}`),
   contention: oneRun(`contention --calls record,order,count --peer postgres ${sixRounds}`),
-  rush: oneRun('rush --peer postgres --rounds 4 --duration 1s'),
+  rush: oneRun('rush --peer postgres --rounds 4'),
   transfer: {
     ...oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
     secondMetric: transferCpuTime
