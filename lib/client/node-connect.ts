@@ -47,7 +47,7 @@ export function connectMachineInNode(conduct = ofLibrary): ConnectMachine {
   return (endpoints, options = {}, ...extra: unknown[]) => {
     warnOfExtraArguments('connectMachine', 2, extra)
     const [netOf, plain] = readSecrets(options, conduct)
-    const client = connectMachineOver(netOf)(endpoints, plain)
+    const client = connectMachineOver(netOf, thisProcess())(endpoints, plain)
     warnOfClientVariables(options, ['token', 'tls'])
     return client
   }

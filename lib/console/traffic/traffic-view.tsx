@@ -100,10 +100,10 @@ function SlowRequests({ requests }: { readonly requests: readonly SlowRequest[] 
   if (requests.length === 0) return <p class="quiet">None in the last hour took longer than --slow (default 500ms).</p>
   return (
     <Table columns={['Request', 'Took', 'Slowest stage', 'Client', 'Until']}>
-      {requests.map(({ node, at, ms, operation, prefix, client, address, stage, stages, refused }, row) => (
+      {requests.map(({ node, at, ms, operation, call, prefix, client, address, stage, stages, refused }, row) => (
         <tr key={`${node} ${at} ${row}`}>
           <td>
-            {operation} {prefix !== '' && <code>{prefix}</code>}{' '}
+            {operation} {call} {prefix !== '' && <code>{prefix}</code>}{' '}
             {refused !== null && <span class="bad">{refused}</span>}
           </td>
           <td>{formatDuration(ms)}</td>

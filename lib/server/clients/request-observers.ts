@@ -60,6 +60,7 @@ export class RequestObservers {
       env,
       writes: options.auditWrites,
       nameOf: caller => machine()?.users?.userOf(caller)?.name ?? null,
+      calls: () => machine()?.calls,
       log: line => log.info({ event: 'audit', ...line }, auditText(line))
     })
     this.clientChanged = (client, connected) => logClient(log, client, connected)
@@ -150,8 +151,9 @@ export class ConnectionObserver {
   }
 
   /** A request has been refused, whoever has sent it. */
-  refused(caller: Caller | null, error: StrettoError): void {
-    this.#observers?.audit.refused({ caller, address: this.#identity.address }, 'request', error)
+  refused(caller: Caller | null, error: StrettoError, frame?: Uint8Array): void {
+    const source = { caller, address: this.#identity.address }
+    this.#observers?.audit.refused(source, 'request', error, undefined, calls => frame && calls.describe(frame).names())
   }
 
   /** A request about the cluster has ended. */
@@ -160,7 +162,8 @@ export class ConnectionObserver {
   }
 
   begin(frame: Uint8Array, number: number, arrivedAt: number): ClientRequest {
-    const request = readRequest(frame, number, arrivedAt, this.#observers?.machine()?.describeRequest)
+    const machine = this.#observers?.machine()
+    const request = readRequest(frame, number, arrivedAt, machine?.describeRequest, machine?.calls)
     this.#observers?.hotKeys.record(this.#identity, request)
     return request
   }
@@ -174,7 +177,12 @@ export class ConnectionObserver {
       requestTimes.recordWrite(request, outcome, now - request.arrivedAt)
       const mayBeNotable = request.operation !== specialOperation.resolve && (auditsWrites || outcome.each.length > 0)
       if (mayBeNotable)
-        audit.write({ caller, address: this.#identity.address }, request.count, request.content, outcome)
+        audit.write(
+          { caller, address: this.#identity.address },
+          request.count,
+          request.calls ?? request.content,
+          outcome
+        )
     }
     if (!request.explain && now - request.arrivedAt < this.#slowMs) return result
     if (result.kind === 'relayed') return { kind: 'relayed', bytes: this.#relayed(request, result.bytes, outcome, now) }

@@ -20,6 +20,8 @@ interface Subject {
 }
 
 export interface SlowLine extends Subject {
+  /** The names of the calls to a defined machine. */
+  readonly call?: string
   readonly client: string | null
   readonly address: string
   /** Milliseconds from arrival to answer. */
@@ -63,10 +65,12 @@ export class SlowLog {
     const stages: Record<string, number> = {}
     for (const [at, ms] of stagesMs.entries()) stages[names[at]!] = toHundredths(ms)
     const slowest = stagesMs.indexOf(Math.max(...stagesMs))
+    const call = request.calls?.names()
     this.#log({
       client: identity.name,
       address: identity.address,
       ...subjectOf(request),
+      ...(call !== undefined && { call }),
       ms: toHundredths(now - request.arrivedAt),
       stage: names[slowest] ?? null,
       stages,
@@ -84,11 +88,12 @@ function subjectOf({ of, operation, content }: ClientRequest): Subject {
 }
 
 /** Formats a line as text. */
-export function slowText({ client, operation, prefix, ms, stage, refused }: SlowLine): string {
+export function slowText({ client, operation, call, prefix, ms, stage, refused }: SlowLine): string {
+  const what = call === undefined ? operation : `${operation} ${call}`
   const where = prefix === '' ? '' : ` under ${JSON.stringify(prefix)}`
   const why = stage === null ? '' : `, most of it in ${stage}`
   const end = refused === null ? '' : `, refused: ${refused}`
-  return `${operation}${where} of ${JSON.stringify(client)} took ${ms} ms${why}${end}`
+  return `${what}${where} of ${JSON.stringify(client)} took ${ms} ms${why}${end}`
 }
 
 /** Rounds to two decimal places. */
