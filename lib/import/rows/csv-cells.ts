@@ -54,16 +54,18 @@ function recordOf(text: string, cells: string[], hasBadQuotes: boolean, syntax: 
   })
   const last = cells.length - 1
   while (!isQuoted[last] && cells[last]!.endsWith('\r')) cells[last] = cells[last]!.slice(0, -1)
-  // Editors remove the space before an empty last cell.
-  if (syntax.delimiter === spacedComma && !isQuoted[last] && cells[last]!.endsWith(',')) {
-    cells.splice(last, 1, cells[last]!.slice(0, -1), '')
-    isQuoted.push(false)
-  }
   return { text, cells, isQuoted, hasBadQuotes }
 }
 
 export function isEmptyRecord({ cells, isQuoted, hasBadQuotes }: CsvRecord): boolean {
   return !hasBadQuotes && cells.every((cell, at) => (isQuoted[at] ? cell : cell.trim()) === '')
+}
+
+/** Before a quoted or an empty cell, a comma is a delimiter even without its space. This adds those spaces. */
+export function completeSpaces(rows: string, { hasQuotes }: CsvSyntax, isLast: boolean): string {
+  const pattern = hasQuotes ? /(?<=^|[\r\n]|, ?)"[^"]*(?:""[^"]*)*"?|,(?=[",\r\n])/g : /,(?=[,\r\n])/g
+  const text = rows.replaceAll(pattern, found => (found === ',' ? spacedComma : found))
+  return isLast && text.endsWith(',') ? `${text} ` : text
 }
 
 /** Where `spacedComma` is the delimiter, such a comma could either separate two cells or belong to one. */

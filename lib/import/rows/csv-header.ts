@@ -78,15 +78,15 @@ function* possibleHeaders(beginning: string, options: CsvOptions): Generator<Csv
 }
 
 /**
- * Whether a space follows each comma of the header, and also precedes the first value that follows a comma. A header
+ * Whether a space follows each comma of the header, and also precedes the first unquoted value after a comma. A header
  * with spaces may stand above rows without them, and a text of `--null` may have spaces in any file.
  */
 function isSpaced({ record, syntax }: CsvHeader, rows: string, { nullMarkers = [] }: CsvOptions): boolean {
   if (record.cells.length < 2 || hasUnquotedComma(record)) return false
   const isValue = (cell: string): boolean => cell !== '' && !nullMarkers.some(({ text }) => text === cell.trim())
   for (const row of splitCsv(rows, { ...syntax, delimiter: ',' }, spacingRowsMax)) {
-    const first = row.cells.findIndex((cell, at) => at > 0 && isValue(cell))
-    if (first !== -1 && !isEmptyRecord(row)) return !row.isQuoted[first] && row.cells[first]!.startsWith(' ')
+    const first = row.cells.find((cell, at) => at > 0 && !row.isQuoted[at] && isValue(cell))
+    if (first !== undefined && !isEmptyRecord(row)) return first.startsWith(' ')
   }
   return false
 }
