@@ -1,11 +1,12 @@
 // The types of the packed package as users compile them: options declared before, and exports that are inferred, in
 // each module setting.
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { FreshProject } from '../../helpers/package/fresh-project.ts'
 
 const compiler = fileURLToPath(new URL('../../../node_modules/typescript/bin/tsc', import.meta.url))
-const project = await FreshProject.create(t, ['@types/node'])
+const project = await FreshProject.create(t, ['@types/node', 'valibot'])
 
 /** With `declaration`, the compiler refuses an inferred type that nobody can import. */
 const program = `import { connect, type Client, type ClientOptions, type StandardSchema, type Store } from 'stretto'
@@ -61,3 +62,13 @@ for (const setting of settings) {
     t.equal(await project.run(compiler, '-p', project.write(`tsconfig.${setting.module}.json`, config)), '')
   })
 }
+
+// `.ci/declarations.mjs` tries each entry in this way, and also with an older compiler.
+t.test('a program that imports only stretto/machine can export its machine and its calls', async t => {
+  const calls = `import { type MachineChannel, machineClient } from 'stretto/machine'
+    export const open = (channel: MachineChannel) => ({ ...machineClient<typeof tickets>(channel) })`
+  project.write('machine.mts', readFileSync('examples/tickets/machine.ts', 'utf8') + calls)
+  const compilerOptions = { strict: true, skipLibCheck: true, declaration: true, module: 'nodenext', types: ['node'] }
+  const config = JSON.stringify({ compilerOptions, files: ['machine.mts'] })
+  t.equal(await project.run(compiler, '-p', project.write('tsconfig.machine.json', config)), '')
+})
