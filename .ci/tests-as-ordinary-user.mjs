@@ -33,7 +33,7 @@ symlinkSync(temporary, join(home, 'tmp'))
 execFileSync('chown', ['-hR', `${nobody}:${nobody}`, home])
 
 const variables = [`HOME=${home}`, `PATH=${programs}`, `TMPDIR=${home}/tmp/`, 'TZ=America/St_Johns', 'LANG=de_DE.UTF-8']
-if (process.env.DAY !== undefined) variables.push(`DAY=${process.env.DAY}`)
+if (process.env.TEST_SEED !== undefined) variables.push(`TEST_SEED=${process.env.TEST_SEED}`)
 const { status, stderr } = runIsolated(['env', '-i', ...variables, 'npm', 'test', '--silent', '--', ...process.argv.slice(2)], {
   cwd: project,
   stdio: ['ignore', 'inherit', 'pipe'],

@@ -6,7 +6,7 @@ import { Random } from '../../lib/base/random.ts'
 import type { Entry } from '../../lib/client/results.ts'
 import type { Transaction } from '../../lib/client/txn/optimistic-txn.ts'
 import { type CollectionIndex, createCollection, type IndexTransaction } from '../../lib/collection/collection.ts'
-import { day } from '../helpers/daily.ts'
+import { runSeed } from '../helpers/daily.ts'
 import { collectionTest, type SimCollections } from '../helpers/sim/sim-collections.ts'
 import { reportCases } from '../tools/runner/property-cases.ts'
 import { drawPost, indexes, type Match, ModelQuery, type Post, type Posts, pick, several, sumOf } from './list-model.ts'
@@ -69,14 +69,13 @@ function assertSame(actual: unknown, expected: unknown, { index }: ModelQuery, o
   try {
     assert.deepEqual(actual, expected)
   } catch (cause) {
-    throw new Error(`DAY=${day} ${index} ${inspect(options, { depth: 4, maxStringLength: 30 })}\n${String(cause)}`, {
-      cause
-    })
+    const query = `${index} ${inspect(options, { depth: 4, maxStringLength: 30 })}`
+    throw new Error(`TEST_SEED=${runSeed} ${query}\n${String(cause)}`, { cause })
   }
 }
 
 async function begin(world: SimCollections, name: string) {
-  const random = new Random(day, name)
+  const random = new Random(runSeed, name)
   const collection = createCollection(world.db, 'p/', 'json', { indexes })
   const plain = world.other.sub('p/', 'json')
   const state = { posts: new Map() as Posts, revision: 0 }

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
 import { createCollection } from '../../lib/collection/collection.ts'
-import { day } from '../helpers/daily.ts'
+import { runSeed } from '../helpers/daily.ts'
 import { collectionTest } from '../helpers/sim/sim-collections.ts'
 
 const groups = ['a', 'A', 'b"\n', 'none', 1.5e21, -1, true, false, null]
@@ -93,6 +93,6 @@ collectionTest(t, 'queries equal scans', async (t, world) => {
       assert.deepEqual(pairsOf(entries), scan(all, given).slice(0, limit))
     }
   })
-  await fc.assert(property, { numRuns: 40, seed: day })
+  await fc.assert(property, { numRuns: 40, seed: runSeed })
   t.equal(world.declarations, 1)
 })

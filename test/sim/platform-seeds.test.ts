@@ -1,11 +1,10 @@
-// A platform deploys, scales and disturbs clusters, with other seeds each day.
+// A platform deploys, scales and disturbs clusters, with other seeds for each commit.
 import { t } from 'tap'
 import { dailySeeds } from '../helpers/daily.ts'
 import { runPlatform } from '../helpers/sim/platform/platform.ts'
 import { drawCase } from '../helpers/sim/platform/steps.ts'
-import { dueCases } from '../tools/runner/due-cases.ts'
 
-for (const seed of dueCases(t, 'seeds', dailySeeds(25))) {
+for (const seed of dailySeeds(25)) {
   t.test(`npm run deploys -- --seeds 1 --seed ${seed}`, async t => {
     const { violation } = await runPlatform(drawCase(seed, 3))
     t.equal(violation?.message, undefined)

@@ -4,11 +4,10 @@ import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { formatCase, readCase, runCase } from '../../lib/sim/shrink/case.ts'
 import { visiblePathsUnder } from '../helpers/portable-paths.ts'
-import { dueCases } from '../tools/runner/due-cases.ts'
 
 const directory = fileURLToPath(new URL('regressions/', import.meta.url))
 
-for (const file of dueCases(t, 'schedules', visiblePathsUnder(directory))) {
+for (const file of visiblePathsUnder(directory)) {
   t.test(file, async t => {
     const text = readFileSync(directory + file, 'utf8')
     const kept = readCase(text)

@@ -1,21 +1,16 @@
 // Runs the scenarios of `scenarios/`: in each, a fault occurs at the worst time, and one safety rule prevents a
 // violation.
-import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { visiblePathsUnder } from '../helpers/portable-paths.ts'
 import { planted } from '../tools/mutants/all.ts'
-import { dueCases } from '../tools/runner/due-cases.ts'
 
 const directory = fileURLToPath(new URL('scenarios/', import.meta.url))
 const names = visiblePathsUnder(directory)
   .filter(path => path.endsWith('.ts'))
   .map(path => path.slice(0, -'.ts'.length))
-// These simulate minutes of a deploy each.
-const ofPlatform = names.filter(name => readFileSync(`${directory}${name}.ts`, 'utf8').includes('/sim/platform/'))
-const others = names.filter(name => !ofPlatform.includes(name))
 
-for (const name of [...others, ...dueCases(t, 'scenarios of the platform', ofPlatform)]) {
+for (const name of names) {
   t.test(name.replace('/', ': ').replaceAll('-', ' '), async t => {
     // The compiler finds all files that this pattern fits.
     const { scenario } = (await import(`./scenarios/${name}.ts`)) as { scenario: () => void | Promise<void> }

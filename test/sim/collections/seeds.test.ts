@@ -1,4 +1,4 @@
-// Collections under faults, with other seeds each day. SIM_SCALE multiplies their number, and SIM_SEED names the first.
+// Collections under faults, with seeds of the commit. SIM_SCALE multiplies their number, and SIM_SEED names the first.
 import { t } from 'tap'
 import { dailySeeds } from '../../helpers/daily.ts'
 import type { Tally } from './context.ts'
@@ -28,7 +28,7 @@ const commonFeatures = [
   'index passes the check on a replica'
 ]
 
-/** The faults of a day may prevent these. If a change of the code makes the fixed seeds miss one, choose others. */
+/** The faults of a seed may prevent these. If a change of the code makes the fixed seeds miss one, choose others. */
 const rarerFeatures = [
   'get',
   'oneOf',

@@ -1,4 +1,4 @@
-// Compares the real queue with its model, under faults, with other seeds each day. SIM_SCALE multiplies their number.
+// Compares the real queue with its model, under faults, with seeds of the commit. SIM_SCALE multiplies their number.
 import { t } from 'tap'
 import { dailySeeds } from '../../helpers/daily.ts'
 import { runQueueSeed } from './workload.ts'

@@ -1,4 +1,4 @@
-// Builds the releases that the tests try today. Test files that run at the same time would each build them.
-import { releasedProgram, releasesWithMilestones } from './released-program.ts'
+// Builds the releases that the tests will try. Test files that run at the same time would each build them.
+import { releasedProgram, releases } from './released-program.ts'
 
-for (const release of releasesWithMilestones) await releasedProgram(release)
+for (const release of releases) await releasedProgram(release)

@@ -11,7 +11,7 @@ import { compareSurvivors, recoverCluster } from '../../../lib/offline/recover.t
 import { account, checkedIndexes, declareIndex } from '../../helpers/cluster/indexed-accounts.ts'
 import { RealCluster, statusOnce } from '../../helpers/cluster/real-cluster.ts'
 import { runCommand } from '../../helpers/cluster/run-command.ts'
-import { releasedProgram, releaseNamed, releasesWithMilestones, shortName } from './released-program.ts'
+import { releasedProgram, releaseNamed, releases, shortName } from './released-program.ts'
 
 const withoutIndexes = releaseNamed('35453a97')
 
@@ -19,7 +19,7 @@ t.test('released clients keep an index right, see no entries, and do not retry a
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   const db = cluster.client()
   await declareIndex(db, 'a/')
-  for (const release of releasesWithMilestones) {
+  for (const release of releases) {
     await t.test(shortName(release), async t => {
       const { connect, op } = await (await releasedProgram(release)).load()
       const old = connect(cluster.endpoints, { timeout: '30s' })

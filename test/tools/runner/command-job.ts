@@ -2,10 +2,15 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Test } from 'tap'
-import { skipCode } from './suites.ts'
 
+/** A command that cannot run here ends with this code, and prints the reason as its last line. */
+const skipCode = 77
 /** The end of the output of a failed command that is reported. */
 const outputLengthMax = 20_000
+
+export function isCommand(job: string): boolean {
+  return job.includes(' ')
+}
 
 export async function runCommandJob(t: Test, command: string): Promise<void> {
   // A command that uses tap itself would take these for the orders of a runner.

@@ -20,7 +20,7 @@ t.test('npm test runs the cheap, the new and the strong files', async t => {
     ['test/costly', { seconds: 0.5, cpuSeconds: 0.6 }],
     [strong, { seconds: 9, cpuSeconds: 9 }]
   ])
-  const candidates = [...recorded.keys(), 'test/new', 'test/system/new', rotation[0]!]
+  const candidates = [...recorded.keys(), 'test/new', 'test/system/new']
   t.strictSame(
     candidates.filter(file => isQuick(file, recorded)),
     ['test/cheap', strong, 'test/new']

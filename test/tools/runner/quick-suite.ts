@@ -1,6 +1,5 @@
 // Chooses the files of `npm test` by what they find for each second: all cheap files, and the strongest of the others.
 import type { Durations } from './durations.ts'
-import { rotation } from './suites.ts'
 
 /** Seconds of CPU time. About two in five files need no more. */
 const cheapSecondsMax = 0.5
@@ -51,6 +50,6 @@ export const strongFiles: readonly string[] = Object.entries({
 export function isQuick(file: string, durations: Durations): boolean {
   if (strongFiles.includes(file)) return true
   // Tests of the whole system may need other programs, or the history of the repository.
-  if (file.startsWith('test/system/') || rotation.includes(file)) return false
+  if (file.startsWith('test/system/')) return false
   return (durations.get(file)?.cpuSeconds ?? 0) <= cheapSecondsMax
 }

@@ -61,11 +61,11 @@ export class Report {
     this.#skipped.push(`${name}: ${why}`)
   }
 
-  print(day: number): void {
+  print(seed: number): void {
     if (this.#properties.length > 0)
       console.log(`\nThese properties held, among others:\n  ${this.#properties.toSorted().join('\n  ')}`)
     if (!this.ok) console.log(`\nThe failures, which are explained above:\n  ${this.#failures.join('\n  ')}`)
-    if (!this.ok) console.log(`\nDAY=${day} repeats the seeds of this run`)
+    if (!this.ok) console.log(`\nTEST_SEED=${seed} repeats the seeds of this run`)
     if (this.#showsTimes) console.log(`\n${processorSeconds().toFixed(1)} s of processor time in all`)
     if (this.#skipped.length > 0) console.log(`\n${this.#skipped.length} skipped:\n  ${this.#skipped.join('\n  ')}`)
     console.log(`\n${this.#passed} passed, ${this.#failed} failed`)

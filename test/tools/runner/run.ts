@@ -1,23 +1,25 @@
 // Runs test files and commands from one queue, in a few processes.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { day } from '../../helpers/daily.ts'
+import { day, runSeed } from '../../helpers/daily.ts'
 import { relativePath } from '../../helpers/portable-paths.ts'
 import { bundle } from './bundle.ts'
+import { changedFiles } from './changed-files.ts'
+import { isCommand } from './command-job.ts'
 import { root } from './compile.ts'
 import { type Duration, durationOf, measuredFile, readDurations, recordedFile, writeDurations } from './durations.ts'
 import { JobProcess } from './job-process.ts'
 import { isQuick } from './quick-suite.ts'
 import { Report } from './report.ts'
-import { JobQueue, partOf, plan } from './schedule.ts'
-import { commands, isCommand, rotation, testFiles } from './suites.ts'
+import { JobQueue, type Plan, partOf, plan } from './schedule.ts'
+import { commands, dailyCommands, rotation, testFiles } from './suites.ts'
 
 const usage = `npm test -- [PATH...] [options]
   PATH             the test files whose paths begin like this (the quick ones)
   --all            all test files
   --commands       also the commands of test/tools/runner/suites.ts; some of them need the registry
   --part K/N       the K-th of N parts of about the same duration
-  --until SECONDS  long jobs take turns: those that are not due run only if they can end by this Unix time
+  --until SECONDS  long jobs take turns, and begin only if they can end by this Unix time
   --plan           prints the queue and runs nothing
   --only           only the tests that are marked t.only
   --times          prints the CPU time of each job and of all jobs`
@@ -38,6 +40,14 @@ const { values, positionals } = parseArgs({
 })
 const durations = readDurations(recordedFile)
 
+const descriptions: Readonly<Record<keyof Plan, string>> = {
+  required: 'required',
+  due: 'due today',
+  changed: 'its directory has changed',
+  spare: 'due on another day'
+}
+const kinds = Object.keys(descriptions) as (keyof Plan)[]
+
 function refuse(text: string): never {
   console.error(text)
   process.exit(2)
@@ -55,6 +65,13 @@ function chooseJobs(): string[] {
   return partOf([...files, ...(values.commands ? commands : [])], part - 1, parts, durations)
 }
 
+function printPlan(planned: Plan): void {
+  for (const kind of kinds) {
+    for (const job of planned[kind])
+      console.log(`${durationOf(job, durations).seconds.toFixed(1).padStart(6)} s  ${job} (${descriptions[kind]})`)
+  }
+}
+
 /** Runs jobs until the queue has no more, and returns their durations. */
 async function runQueue(queue: JobQueue, until: number, start: () => JobProcess): Promise<Map<string, Duration>> {
   const measured = new Map<string, Duration>()
@@ -62,7 +79,10 @@ async function runQueue(queue: JobQueue, until: number, start: () => JobProcess)
   const idle: JobProcess[] = []
   const run = async (job: string, worker: JobProcess): Promise<void> => {
     const duration = await worker.run(job)
-    if (duration !== null) measured.set(job, duration)
+    if (duration !== null) {
+      measured.set(job, duration)
+      queue.onEnded(job, duration.seconds)
+    }
     if (worker.takesMore) idle.push(worker)
     else await worker.end()
     running.delete(job)
@@ -80,31 +100,27 @@ async function runQueue(queue: JobQueue, until: number, start: () => JobProcess)
 async function runAll(): Promise<boolean> {
   if (!/^\d+$/.test(values.until ?? '0')) refuse(`--until must be a Unix time in seconds, not '${values.until}'`)
   const jobs = chooseJobs()
-  const { due, spare } = plan({
-    jobs,
-    rotation: values.until === undefined ? [] : rotation.filter(job => jobs.includes(job)),
-    durations,
-    day
-  })
+  const turns = values.until === undefined ? { rotation: [] } : { rotation, changedFiles: changedFiles() }
+  const planned = plan({ jobs, ...turns, daily: dailyCommands, durations, day })
   if (values.plan) {
-    const lineOf = (job: string): string => `${durationOf(job, durations).seconds.toFixed(1).padStart(6)} s  ${job}`
-    console.log([...due.map(lineOf), ...spare.map(job => `${lineOf(job)} (if there is time)`)].join('\n'))
+    printPlan(planned)
     return true
   }
 
   await import('./build-if-changed.ts')
   const program = await bundle(jobs.filter(job => !isCommand(job)))
-  // All jobs have the same day, also after midnight.
-  Object.assign(process.env, { DAY: String(day), TAP_ONLY: values.only ? '1' : '0' })
-  process.env['TAKES_TURNS'] = values.until === undefined ? '0' : '1'
+  // All jobs have the same day and seed, also after midnight or a new commit.
+  Object.assign(process.env, { DAY: String(day), TEST_SEED: String(runSeed), TAP_ONLY: values.only ? '1' : '0' })
   const report = new Report(values.times)
-  const queue = new JobQueue({ due, spare }, durations, availableParallelism())
+  const queue = new JobQueue(planned, durations, availableParallelism())
   const measured = await runQueue(queue, Number(values.until), () => new JobProcess(program, report))
-  for (const job of queue.left) report.skip(job, 'its turn is on another day, and no time was left')
+  for (const kind of kinds)
+    for (const job of planned[kind].filter(each => queue.left.includes(each)))
+      report.skip(job, `no time was left (${descriptions[kind]})`)
   // A job that has failed or was skipped says nothing about its usual duration.
   const usual = [...measured].filter(([job]) => !values.only && report.outcomes.get(job) === 'passed')
   writeDurations(measuredFile, new Map([...readDurations(measuredFile), ...usual]))
-  report.print(day)
+  report.print(runSeed)
   return report.ok
 }
 

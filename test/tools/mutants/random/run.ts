@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
-import { day } from '../../../helpers/daily.ts'
+import { runSeed } from '../../../helpers/daily.ts'
 import { relativePath, visiblePathsUnder } from '../../../helpers/portable-paths.ts'
 import type * as Bundle from '../../runner/bundle.ts'
 import { root } from '../../runner/compile.ts'
@@ -124,7 +124,7 @@ async function run(): Promise<boolean> {
   const candidates = all.filter(({ location }) => wanted.some(start => `${location}:`.startsWith(start)))
   if (candidates.length === 0) refuse(`${positionals.join(' ')} has no mutants`)
   const mutants = draw(candidates, count, seed)
-  console.log(`${mutants.length} of ${candidates.length} mutants, with seed ${seed} and DAY=${day}`)
+  console.log(`${mutants.length} of ${candidates.length} mutants, with seed ${seed} and TEST_SEED=${runSeed}`)
   if (values.list) {
     for (const { location, change } of mutants) console.log(`${location}  ${change}`)
     return true
@@ -136,7 +136,7 @@ async function run(): Promise<boolean> {
   const files = filesAt('test', '.test.ts', values.tests)
     .filter(file => !unsuitable.test(file))
     .toSorted((a, b) => costOf(a) - costOf(b))
-  process.env['DAY'] = String(day)
+  process.env['TEST_SEED'] = String(runSeed)
   await import('../../runner/build-if-changed.ts')
   const directory = buildCopy(sources, mutants)
   const { bundle } = (await import(pathToFileURL(join(directory, 'test/tools/runner/bundle.ts')).href)) as typeof Bundle
