@@ -1,0 +1,44 @@
+// Tells a node which indexes its applied state can serve, so that it can decide about readiness and leadership.
+import { asStrettoError } from '../../../base/errors.ts'
+import type { IndexDeclaration, MachineIndexes } from '../../../state/machine-indexes.ts'
+import type { MachineHost } from '../host.ts'
+import type { AppliedRows, StoredRows } from '../stored-rows.ts'
+import { readStoredIndexes, readValidIndex, storedIndexesMax } from './stored-indexes.ts'
+
+export function appliedIndexes(host: MachineHost, applied: AppliedRows): MachineIndexes {
+  const read = (describe: (rows: StoredRows) => string | null, ifUnreadable: string | null): string | null => {
+    try {
+      return applied.reading(() => describe(applied.rows), Number.POSITIVE_INFINITY)
+    } catch (error) {
+      asStrettoError(error)
+      return ifUnreadable
+    }
+  }
+  return {
+    declared: () => host.release.indexes,
+    awaited: indexes =>
+      indexes.length === 0 ? null : read(rows => awaitedIn(rows, indexes), 'the indexes cannot be read'),
+    excess: () => read(rows => excessIn(rows, host.release.indexes), null),
+    setMembers(self, others) {
+      host.nodeId = self
+      host.otherMembers = others
+    }
+  }
+}
+
+function awaitedIn(rows: StoredRows, indexes: readonly IndexDeclaration[]): string | null {
+  for (const { name, definition } of indexes) {
+    const stored = readValidIndex(rows, definition)
+    const progress = stored?.state === 'building' ? ` (${stored.done} rows so far)` : ''
+    if (stored?.state !== 'ready') return `the index ${name} is being built${progress}`
+  }
+  return null
+}
+
+function excessIn(rows: StoredRows, declared: readonly IndexDeclaration[]): string | null {
+  const kept = readStoredIndexes(rows).filter(({ state }) => state !== 'dropping')
+  const { size } = new Set([...kept, ...declared].map(({ definition }) => definition))
+  if (size <= storedIndexesMax) return null
+  const advice = 'start the previous release, and remove unused ones with `stretto machine drop-index`'
+  return `the stored and the declared indexes are ${size} together; the limit is ${storedIndexesMax}: ${advice}`
+}
