@@ -28,17 +28,24 @@ function readAfter(faults: readonly Error[], date = 10_000) {
     if (turn < faults.length) throw faults[turn]
     return names
   }
-  return readOverdueTasks({ env: { now: () => now }, readNames, date: () => date })
+  return readOverdueTasks({
+    env: { now: () => now },
+    readNames,
+    countTasks: () => ({ count: 3, cursor: null }),
+    date: () => date
+  })
 }
 
 const interruptions = (length: number): Error[] => Array.from({ length }, () => new StateFault(null))
 
 t.test('each timer and effect has an age, also if the read takes several turns', async t => {
   for (const count of [0, 19]) {
+    // After 19 interruptions, no time is left for counting.
+    const counts = count === 0 ? { waiting: 3, failing: 0 } : { waiting: undefined, failing: undefined }
     t.strictSame(await readAfter(interruptions(count)), [
-      { kind: 'timer', name: 'late', overdueMs: 6_000 },
-      { kind: 'timer', name: 'future', overdueMs: 0 },
-      { kind: 'effect', name: 'idle', overdueMs: 0 }
+      { kind: 'timer', name: 'late', overdueMs: 6_000, ...counts },
+      { kind: 'timer', name: 'future', overdueMs: 0, ...counts },
+      { kind: 'effect', name: 'idle', overdueMs: 0, waiting: 0, failing: 0 }
     ])
   }
 })
@@ -112,6 +119,8 @@ t.test('a node counts calls, and dates a failing effect from when it was first d
   const age = (): number => (Date.now() - failing!.due.getTime()) / 1_000
   const [before, reported, after] = [age(), (await scrape('overdue_seconds'))['effect mail']!, age()]
   t.ok(before <= reported && reported <= after, `${before} <= ${reported} <= ${after}`)
+  for (const metric of ['waiting_tasks', 'failing_tasks'])
+    t.strictSame(await scrape(metric), { 'timer expiry': 0, 'effect mail': 1 })
   await cancelTasks(node, { ...mail, keys: ['secret'] })
   t.strictSame(await scrape('overdue_seconds'), { 'timer expiry': 0, 'effect mail': 0 })
   t.equal(node.status().machineKind, 'defined')

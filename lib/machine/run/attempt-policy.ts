@@ -73,6 +73,13 @@ export function nameRestMs({ firstLosses }: AttemptRecord, date: number): number
   return restLeftMs(firstLosses, date)
 }
 
+/** An administrator has ended the rests. The strikes stay, and so does the suspicion that follows a rest. */
+export function withoutRests(record: AttemptRecord, date: number): AttemptRecord {
+  const rested = (strikes: Strikes): Strikes =>
+    restLeftMs(strikes, date) > 0 ? { ...strikes, date: date - restMsOf(strikes) } : strikes
+  return { ...record, firstLosses: rested(record.firstLosses), repeatedLosses: rested(record.repeatedLosses) }
+}
+
 export function suspectsAll({ firstLosses }: AttemptRecord, date: number): boolean {
   const restMs = restMsOf(firstLosses)
   return ageMs(firstLosses, date) < restMs + Math.min(suspicionMsMax, 3 * restMs)

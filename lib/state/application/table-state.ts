@@ -8,6 +8,7 @@ import { RowBatch } from '../../storage/lsm/batch.ts'
 import { DurableState, openedAt } from '../../storage/rows/durable-state.ts'
 import { allRows, entryKey, type StateOwner } from '../../storage/rows/row-format.ts'
 import { checkTwice, type RowStore } from '../../storage/rows/row-store.ts'
+import { TableErasure } from '../../storage/rows/table-erasure.ts'
 import type { SnapshotSink, SnapshotSource } from '../../storage/snapshot.ts'
 import type { CommandBatch, Outcomes, Source, StateMachine } from '../state-machine.ts'
 import type { ChangedRows } from './changed-rows.ts'
@@ -23,6 +24,7 @@ export abstract class TableState implements StateMachine {
   readonly stateFormat = 2
   /** 1 at the beginning, and one more after each executed command. */
   abstract revision: number
+  readonly erasure: TableErasure
   protected readonly table: MachineTable
   readonly #store: RowStore
   readonly #env: Env
@@ -33,6 +35,7 @@ export abstract class TableState implements StateMachine {
   constructor(store: RowStore, env: Env, memtableBytesMax: number, mark: MachineMark = {}) {
     this.#stateOwner = { isApplication: true, ...mark }
     this.table = new MachineTable(store)
+    this.erasure = new TableErasure(store)
     this.#store = store
     this.#env = env
     this.#state = new DurableState({ store, env, memtableBytesMax, changedBytes: () => this.table.activeBytes })
@@ -64,6 +67,10 @@ export abstract class TableState implements StateMachine {
 
   get unflushedBytes(): number {
     return this.table.unflushedBytes
+  }
+
+  get needsFlush(): boolean {
+    return this.erasure.awaitsFlush
   }
 
   /** Corruption that merges or reads have met. */
@@ -110,10 +117,12 @@ export abstract class TableState implements StateMachine {
     const batch = new RowBatch()
     const rows = addRows(this.table.freeze(), batch)
     const header = { revision: this.revision, compacted: 0, applied: upTo, sidecar, ...this.#stateOwner }
+    const flushed = this.erasure.flushBegins()
     this.#state.flush({ batch, rows, header }, error => {
       if (error === null) this.table.flushed()
       else this.stop()
       done(error)
+      flushed(error, header.compacted)
     })
   }
 
