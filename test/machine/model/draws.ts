@@ -31,11 +31,12 @@ export class Draws extends Random {
   haveFaultsEnded = false
   readonly #firstItems = new Map<string, unknown>()
 
-  constructor(seed: number) {
+  /** @param kinds - The faults among which this run draws. */
+  constructor(seed: number, kinds: readonly FaultKind[] = faultKinds) {
     super(seed, 'machine model')
     this.hasLargeRows = seed % 32 === 20
     const share = this.hasLargeRows ? 0.1 : this.pick([0, 0.15, 0.3, 0.3, 0.6])
-    const drawn = faultKinds.filter(() => this.chance(share))
+    const drawn = kinds.filter(() => this.chance(share))
     this.faults = new Set(this.hasLargeRows ? [...drawn, 'stalled commits'] : drawn)
   }
 

@@ -11,8 +11,11 @@ export interface Patch {
 /** Simulates seeds with these faults until one of them violates an invariant. */
 export interface SeededRuns {
   readonly faults: readonly FaultClass[]
-  /** Runs the seeds of `test/sim/collections`, which draw everything except the classes of faults themselves. */
-  readonly workload?: 'collections'
+  /**
+   * Runs the seeds of `test/sim/collections`, which draw everything except the classes of faults themselves, or those
+   * of `test/machine/model`, which draw their faults too.
+   */
+  readonly workload?: 'collections' | 'machine'
   readonly nodes?: number
   readonly clients?: number
   readonly durationMs?: number

@@ -1,8 +1,11 @@
 // Reads tasks as JSON, and prints the first violation of each, or null.
+import { AssertionError } from 'node:assert'
 import { json } from 'node:stream/consumers'
 import { pathToFileURL } from 'node:url'
 import { Violation } from '../../../lib/sim/oracle/violation.ts'
 import { runSeed } from '../../../lib/sim/run.ts'
+import { Draws } from '../../machine/model/draws.ts'
+import { ModelRun } from '../../machine/model/model-run.ts'
 import { runCollectionSeed } from '../../sim/collections/workload.ts'
 import type { Scenario, SeededRuns } from './mutant.ts'
 
@@ -30,12 +33,21 @@ async function detect({ by, first, last }: Task): Promise<Finding | null> {
 }
 
 async function runWithFaults(by: SeededRuns, seed: number): Promise<void> {
+  if (by.workload === 'machine') return runMachineModel(seed)
   const { faults, nodes = 3, clients = 3, durationMs = 20_000, schedule } = by
   const { violation } =
     by.workload === 'collections'
       ? await runCollectionSeed(seed, new Map(), faults)
       : await runSeed({ seed, faults, nodes, clients, durationMs, ...(schedule && { schedule }) })
   if (violation !== null) throw new Violation(violation.invariant, violation.message)
+}
+
+function runMachineModel(seed: number): void {
+  try {
+    new ModelRun(new Draws(seed)).check()
+  } catch (error) {
+    throw error instanceof AssertionError ? new Violation('IE5', error.message) : error
+  }
 }
 
 async function runScenario(name: string): Promise<void> {

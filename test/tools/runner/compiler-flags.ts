@@ -20,7 +20,8 @@ export const simulatorFlags = [
 ]
 
 /** Most tests of these directories run the simulator or the state machine, and not a real node. */
-const computing = /^test\/(sim|raft|client|queue|collection|state|undo)\/|^test\/system\/guarantees\/interfaces/
+const computing =
+  /^test\/(sim|raft|client|queue|collection|state|undo)\/|^test\/(system\/guarantees\/interfaces|machine\/model)/
 
 export function compilerFlags(file: string): readonly string[] {
   return computing.test(file) ? simulatorFlags : usualFlags
