@@ -2,9 +2,12 @@
 
 export type { AsyncItems } from './core/queued-iterator.ts'
 export type { WithTimings } from './core/timings.ts'
+export type { TypedMachine } from './json-client.ts'
 export type { RangeItem } from './read/range.ts'
 export type { Issue as SchemaIssue } from './schema.ts'
 export type { KeyTests, LeaseTest, NumberTest, RangeTests, ValueTest } from './txn/comparisons.ts'
 export type { TxnAnswer } from './txn/encode-txn.ts'
 export type { CounterKeyFor } from './txn/number-commands.ts'
+export type { OpPutOptions, OpRangeOptions, OpTxn } from './txn/operations.ts'
 export type { ResponsesOf } from './txn/txn.ts'
+export type { UpdateFunction } from './txn/update.ts'

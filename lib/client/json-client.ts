@@ -12,7 +12,7 @@ import type { EventsOptions, PublishedEvent } from './watch/events.ts'
 import { commandBytesMax } from './write/write-batch.ts'
 
 /** The methods of a machine that give the types of its calls: those of `JsonMachine`. */
-interface TypedMachine {
+export interface TypedMachine {
   apply(...input: never[]): unknown
   query(...input: never[]): unknown
 }

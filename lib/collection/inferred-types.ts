@@ -1,7 +1,7 @@
 // Applications need not import these types, but the compiler names them in the declarations that it infers.
 
-export type { NameOf, QueryValueOf, StepsOf, ValueAt } from './definition/field-types.ts'
-export type { FieldsOf } from './definition/index-options.ts'
+export type { FieldPath, NameOf, PathOf, QueryValueOf, StepsOf, ValueAt } from './definition/field-types.ts'
+export type { CheckedIndexes, ConditionOptions, FieldsOf } from './definition/index-options.ts'
 export type {
   FieldNameOf,
   FilterOf,
@@ -10,3 +10,4 @@ export type {
   GroupValuesOf,
   UniqueValuesOf
 } from './query/filter-types.ts'
+export type { EndingOptions } from './query/query-options.ts'
