@@ -1,7 +1,7 @@
 // Each connection has an equal window. The node stops reading from one that exceeds it until its requests are answered.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { ConnectionLoad, NodeLoad } from '../../lib/server/clients/load.ts'
+import { type Arrival, ConnectionLoad, NodeLoad } from '../../lib/server/clients/load.ts'
 import { env } from '../state/kv/harness.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 100)
@@ -12,12 +12,16 @@ const cost = 1_000
 class Server {
   now = 0
   hasLeader = true
-  readonly load = new NodeLoad({ env, limits, hasLeader: () => this.hasLeader })
+  readonly load = new NodeLoad({
+    env: { after: env.after, now: () => this.now },
+    limits,
+    hasLeader: () => this.hasLeader
+  })
   readonly connections: ConnectionLoad[] = []
   /** For each connection: whether the node reads from it, and the number of its answers. */
   readonly isRead: boolean[] = []
   readonly answered: number[] = []
-  readonly #queue: number[] = []
+  readonly #queue: [connection: number, arrival: Arrival][] = []
 
   constructor(count: number) {
     for (let connection = 0; connection < count; connection++) {
@@ -39,17 +43,16 @@ class Server {
   /** A client sends requests; the node reads none while the connection is held. */
   request(connection: number, count: number): void {
     for (let sent = 0; sent < count && this.isRead[connection]!; sent++) {
-      this.#queue.push(connection)
-      this.connections[connection]!.begin(cost)
+      this.#queue.push([connection, this.connections[connection]!.begin(cost)])
     }
   }
 
   /** One millisecond, in which the node answers `perMs` requests. */
   step(perMs: number): void {
     this.load.update(++this.now)
-    for (const connection of this.#queue.splice(0, perMs)) {
+    for (const [connection, arrival] of this.#queue.splice(0, perMs)) {
       this.answered[connection]!++
-      this.connections[connection]!.end(cost, true)
+      this.connections[connection]!.end(arrival, true)
     }
   }
 }
@@ -129,7 +132,7 @@ t.test('after any requests, answers and closed connections, none is held for eve
 
 t.test('all windows together are what the node answers in a given time, in equal shares of those who ask', async t => {
   const server = new Server(100)
-  const window = (): number => server.connections[0]!.times(cost)
+  const window = (): number => server.load.offered / cost
   t.equal(window(), limits.windowsCostMin / cost, 'at first the least')
   for (let ms = 0; ms < 3_000; ms++) {
     server.request(0, 100)
@@ -151,7 +154,7 @@ t.test('a busy client gets what many quiet ones leave unused', async t => {
   for (let ms = 0; ms < 3_000; ms++) {
     // Each of the others sends a request a second.
     if (ms % 10 === 0) for (const quiet of [1, 2, 3]) server.request((((ms / 10) * 3 + quiet) % 300) + 1, 1)
-    waiting = Math.floor(busy!.times(cost)) - busy!.cost / cost
+    waiting = Math.floor(server.load.offered / cost) - busy!.cost / cost
     server.request(0, Math.max(waiting, busy!.cost === 0 ? 1 : 0))
     server.step(10)
   }
@@ -159,10 +162,10 @@ t.test('a busy client gets what many quiet ones leave unused', async t => {
 })
 
 t.test('busy clients that are answered at the same time are not each granted the unused windows', async t => {
-  const { connections } = new Server(50)
-  for (const connection of connections) connection.begin(10 * cost)
-  for (const connection of connections) connection.end(10 * cost, true)
-  const granted = connections.reduce((sum, connection) => sum + connection.times(cost) * cost, 0)
+  const { connections, load } = new Server(50)
+  const arrivals = connections.map(connection => connection.begin(10 * cost))
+  for (const [at, connection] of connections.entries()) connection.end(arrivals[at]!, true)
+  const granted = connections.length * load.offered
   t.equal(Math.round(granted), limits.windowsCostMin)
 })
 

@@ -116,6 +116,9 @@ function measureCapacity(harness: Harness, connection: Connection) {
   let reservations = 0
   for (const free of [1, memoryBytes - 1].map(bytes => memory.reserve(bytes, () => reservations++)).toReversed()) free()
 
+  // A refused write forfeits the transit window, which earlier answers may have enlarged.
+  handler.message(proposal(10_000, { number: 1, timeoutMs }))
+  harness.settle()
   // With a second active connection, the load of the whole node decides when the first is paused.
   harness.connected().handler.message(requests.reads(1))
   const taken = [requests.reads, requests.writes, requests.scans].map(request => {
