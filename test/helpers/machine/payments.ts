@@ -35,6 +35,8 @@ export class Payments {
   /** The rules of timers and results fail in this way for a key or label. */
   readonly bugs = new Map<string, 'crash' | 'throw'>()
   valueFor: (label: string) => unknown = label => label
+  /** The executor of the leader that was lost last. */
+  #crashed: unknown = null
 
   constructor(attempts = 3) {
     const state = {
@@ -126,8 +128,6 @@ export class Payments {
     this.leader.now += 1_000
     this.crashes.push(this.leader.now)
   }
-
-  #crashed: unknown = null
 
   readonly #handler = ({ label, ms = 0, ends }: Work, attempt: EffectAttempt): unknown => ({
     // oxlint-disable-next-line unicorn/no-thenable -- a promise would not continue within `advance`
