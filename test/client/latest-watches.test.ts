@@ -2,7 +2,7 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
-import { aheadBytesMax } from '../../lib/client/watch/subscription.ts'
+import { aheadBytesMin } from '../../lib/client/watch/credit-window.ts'
 import type { WatchStream } from '../../lib/client/watch/watch.ts'
 import type { Batch } from '../../lib/client/watch/watch-options.ts'
 import { readControlFrame } from '../../lib/protocol/client.ts'
@@ -69,7 +69,7 @@ t.test('a program that does not read uses no more credit than the last change of
   client.path!.take()
   client.receive(writeProgress({ revision: 1, numbers: [1] }))
   const value = 'x'.repeat(50_000)
-  let credit = aheadBytesMax
+  let credit = aheadBytesMin
   for (let revision = 2; revision < 50; revision++) {
     client.receive(put(1, revision, 'k', value))
     credit -= 64 + 1 + value.length

@@ -1,7 +1,7 @@
 // A client that lives through many failures loses neither its credit, nor its windows, nor its slots for ranges.
 import { type Test, t } from 'tap'
 import { FlowControl } from '../../lib/client/core/flow-control.ts'
-import { aheadBytesMax } from '../../lib/client/watch/subscription.ts'
+import { aheadBytesMin } from '../../lib/client/watch/credit-window.ts'
 import { WriteQueue } from '../../lib/client/write/write-queue.ts'
 import { type SimClient, SimClients } from '../helpers/sim/sim-clients.ts'
 import { upTo } from './contention/crowd.ts'
@@ -90,7 +90,7 @@ for (const [name, fail] of Object.entries(failures)) {
       // This one shares the subscription, and ends without having read anything.
       const controller = new AbortController()
       await sim.end(Promise.all([watch.ready(), db.watch({ key: 'key', signal: controller.signal }).ready()]))
-      const puts = await sim.end(Promise.all(upTo(6).map(() => db.put('key', 'x'.repeat(aheadBytesMax / 5)))))
+      const puts = await sim.end(Promise.all(upTo(6).map(() => db.put('key', 'x'.repeat(aheadBytesMin / 5)))))
       const revisions: number[] = []
       // The failure finds changes that are consumed without new credit, unread ones, and unsent ones.
       for (const at of puts.keys()) {

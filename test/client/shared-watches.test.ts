@@ -3,7 +3,7 @@ import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { binary } from '../../lib/client/encoding.ts'
-import { aheadBytesMax } from '../../lib/client/watch/subscription.ts'
+import { aheadBytesMin } from '../../lib/client/watch/credit-window.ts'
 import type { Watch, WatchStream } from '../../lib/client/watch/watch.ts'
 import type { Batch, WatchOptions } from '../../lib/client/watch/watch-options.ts'
 import { clientFrameKind, readControlFrame } from '../../lib/protocol/client.ts'
@@ -80,7 +80,7 @@ t.test('a slow watch does not hold up equal ones, and receives everything later'
   client.path!.take()
   const value = 'x'.repeat(30_000)
   let revision = 1
-  let credit = aheadBytesMax
+  let credit = aheadBytesMin
   for (; revision < 40; revision++) {
     t.ok(credit > 0, 'the node may always send to the fast one')
     client.receive(put(shared!, revision + 1, 'k', value))
@@ -89,10 +89,10 @@ t.test('a slow watch does not hold up equal ones, and receives everything later'
     client.turn()
     for (const frame of client.path!.take()) {
       if (frame[4] === clientFrameKind.credit) credit += readControlFrame(frame).amount
-      else t.match(asked(frame), { after: revision + 1, fresh: false, credit: aheadBytesMax - slow.waitingBytes })
+      else t.match(asked(frame), { after: revision + 1, fresh: false, credit: aheadBytesMin - slow.waitingBytes })
     }
   }
-  t.ok(slow.waitingBytes < aheadBytesMax)
+  t.ok(slow.waitingBytes < aheadBytesMin)
   const own = client.openNumbers.find(number => number !== shared)!
   const from = slow.revision!
   for (let next = 2; next <= from; next++) t.equal(await read(slow), next)
@@ -133,7 +133,7 @@ t.test('a watch that ends before it has read everything leaves its credit to equ
   let last = client.watch({ key: 'k', fromRevision: 2 })
   const [shared] = client.openNumbers as [number]
   client.path!.take()
-  let credit = aheadBytesMax
+  let credit = aheadBytesMin
   for (let revision = 2; revision < 16; revision += 2) {
     client.receive(put(shared, revision, 'k', 'x'.repeat(50_000)))
     const next = client.watch({ key: 'k', fromRevision: revision + 1 })
@@ -147,7 +147,7 @@ t.test('a watch that ends before it has read everything leaves its credit to equ
     credit -= 50_000
     last = next
   }
-  t.ok(credit > aheadBytesMax / 2, `${credit} bytes are left`)
+  t.ok(credit > aheadBytesMin / 2, `${credit} bytes are left`)
 })
 
 /** A consumer that can pause. */

@@ -1,8 +1,8 @@
 // A watch of a client: its frames, credit, resumption at other nodes, and what its consumer gets.
 import { t } from 'tap'
 import { json } from '../../lib/client/encoding.ts'
+import { aheadBytesMin } from '../../lib/client/watch/credit-window.ts'
 import { LiveMirror } from '../../lib/client/watch/mirror.ts'
-import { aheadBytesMax } from '../../lib/client/watch/subscription.ts'
 import type { Batch, WatchOptions } from '../../lib/client/watch/watch-options.ts'
 import { clientFrameKind, readControlFrame } from '../../lib/protocol/client.ts'
 import { changeKind, packChange } from '../../lib/protocol/kv/watches.ts'
@@ -15,7 +15,7 @@ t.test('a watch subscribes once, and resumes at another node after the last revi
   const harness = new WatchClient()
   const watch = harness.watch({ prefix: 'a/' })
   const [first] = harness.path!.take().map(asked)
-  t.match(first, { fresh: true, after: null, initial: false, credit: aheadBytesMax })
+  t.match(first, { fresh: true, after: null, initial: false, credit: aheadBytesMin })
   harness.receive(writeProgress({ revision: 7, numbers: [1] }))
   t.equal(watch.revision, 7)
   harness.receive(put(1, 9, 'a/x', '1'))
@@ -54,7 +54,7 @@ t.test('credit is granted as batches are consumed, and never exceeds the limit',
   harness.turn()
   t.strictSame(harness.path!.take().map(readControlFrame), [{ number: 1, amount: 2 * (64 + 1 + 50_000) }])
   harness.switchTo(new FakeConnection('n2'))
-  t.match(harness.path!.take().map(asked), [{ after: 6, credit: aheadBytesMax - 3 * (64 + 1 + 50_000) }])
+  t.match(harness.path!.take().map(asked), [{ after: 6, credit: aheadBytesMin - 3 * (64 + 1 + 50_000) }])
 })
 
 t.test('a refused watch reports a node without a leader, and tries again', async t => {
