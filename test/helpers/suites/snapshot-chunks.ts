@@ -1,7 +1,7 @@
 // The test suite for sending snapshot chunks, for the real and the simulated transport.
 import type { Test } from 'tap'
 import { StrettoError } from '../../../lib/base/errors.ts'
-import { type ChunkAnswer, chunksInFlightMax, type Transport } from '../../../lib/network/transport.ts'
+import { type ChunkAnswer, chunksInFlightMin, type Transport } from '../../../lib/network/transport.ts'
 import { type Chunk, chunkBytesMax } from '../../../lib/protocol/peer.ts'
 import type { MemberKey } from '../../../lib/raft/types.ts'
 
@@ -58,13 +58,13 @@ export function snapshotChunkSuite(t: Test, name: string, make: () => Promise<Ch
   test('chunks arrive complete and in order, and each gets its own response, in any order', async (t, rig) => {
     const { sender, receiver } = rig
     const results: ChunkResult[] = []
-    for (let at = 0; at < chunksInFlightMax; at++)
-      sendTestChunk(sender.transport, receiver.key, at, results, at === chunksInFlightMax - 1)
-    t.ok(await rig.until(() => receiver.received.length === chunksInFlightMax))
+    for (let at = 0; at < chunksInFlightMin; at++)
+      sendTestChunk(sender.transport, receiver.key, at, results, at === chunksInFlightMin - 1)
+    t.ok(await rig.until(() => receiver.received.length === chunksInFlightMin))
     for (const [at, { from, chunk }] of receiver.received.entries()) {
       const { number, ...piece } = chunk
       t.equal(from, sender.key)
-      const { bytes, ...head } = chunkOf(at, at === chunksInFlightMax - 1)
+      const { bytes, ...head } = chunkOf(at, at === chunksInFlightMin - 1)
       t.match(piece, head)
       t.equal(Buffer.compare(piece.bytes, bytes), 0)
       t.ok(Number.isInteger(number))
@@ -75,7 +75,7 @@ export function snapshotChunkSuite(t: Test, name: string, make: () => Promise<Ch
       if (at === 1) answer(new StrettoError('CORRUPT', 'an invalid chunk'), new Uint8Array(0))
       else answer(null, Uint8Array.of(at, 7))
     }
-    t.ok(await rig.until(() => results.length === chunksInFlightMax))
+    t.ok(await rig.until(() => results.length === chunksInFlightMin))
     t.same(
       results.map(({ at, bytes, error }) => [at, error === null ? [...bytes!] : (error as StrettoError).code]),
       [
@@ -94,8 +94,8 @@ export function snapshotChunkSuite(t: Test, name: string, make: () => Promise<Ch
     const count = 40
     for (let at = 0; at < count; at++) {
       sendTestChunk(sender.transport, receiver.key, at, results)
-      if (at < chunksInFlightMax - 1) continue
-      const next = at - chunksInFlightMax + 1
+      if (at < chunksInFlightMin - 1) continue
+      const next = at - chunksInFlightMin + 1
       t.ok(await rig.until(() => receiver.received.length > next))
       receiver.received[next]!.answer(null, Uint8Array.of(next))
       t.ok(await rig.until(() => results.length > next))
