@@ -84,11 +84,14 @@ t.test('audited and slow calls have their declared names, also with a key and ov
   await t.rejects(Reflect.get(call, 'secret')())
   await t.rejects(channel.propose('secret'))
   await post('call/secret')
-  const refunds = Array(3).fill(['command', '', 'refund'])
-  t.strictSame(logged('audit', 'action', 'target', 'call'), [...refunds, ...Array(3).fill(['command', '', undefined])])
+  const refunds = Array.from({ length: 3 }, () => ['command', '', 'refund'])
+  t.strictSame(logged('audit', 'action', 'target', 'call'), [
+    ...refunds,
+    ...Array.from({ length: 3 }, () => ['command', '', undefined])
+  ])
   t.strictSame(logged('slow', 'operation', 'prefix', 'call').slice(0, 5), [
     ...refunds,
-    ...Array(2).fill(['question', '', 'balance'])
+    ...Array.from({ length: 2 }, () => ['question', '', 'balance'])
   ])
 })
 
