@@ -25,6 +25,8 @@ export interface SelectedRows {
 
 const unlimitedRowsMax = 10_000
 const checksumBytes = 4
+/** No position needs a longer cursor, and the storage refuses much longer keys. */
+const cursorLengthMax = 32_768
 
 export function scanSelected({ source, prefix, positions }: SelectedRows, reverse = false): Iterable<StoredRow> {
   return source.scan({ from: prefix + positions.from, to: prefix + positions.to }, reverse)
@@ -64,7 +66,8 @@ function cursorAt(position: string, owner: string): string {
 }
 
 function positionIn(cursor: unknown, owner: string): string {
-  const position = typeof cursor === 'string' ? Buffer.from(cursor, 'base64url').toString('latin1', checksumBytes) : ''
+  const isText = typeof cursor === 'string' && cursor.length <= cursorLengthMax
+  const position = isText ? Buffer.from(cursor, 'base64url').toString('latin1', checksumBytes) : ''
   if (cursor === cursorAt(position, owner)) return position
   refuseInput('the cursor is malformed, or belongs to another table or index', { reason: 'bad-cursor' })
 }

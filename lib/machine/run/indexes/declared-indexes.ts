@@ -11,8 +11,16 @@ export interface ReleaseIndex extends IndexDeclaration {
   readonly shape: IndexShape
 }
 
+/** An application may start its node in each request, and a new array would be sent to all members each time. */
+const indexesByState = new WeakMap<DeclaredState, readonly ReleaseIndex[]>()
+
 /** @throws StrettoError BAD_REQUEST */
-export function indexesOfState(state: DeclaredState): ReleaseIndex[] {
+export function indexesOfState(state: DeclaredState): readonly ReleaseIndex[] {
+  if (!indexesByState.has(state)) indexesByState.set(state, collectIndexes(state))
+  return indexesByState.get(state)!
+}
+
+function collectIndexes(state: DeclaredState): ReleaseIndex[] {
   const all = Object.entries(state).flatMap(([table, { indexes = [] }]) =>
     indexes.map(({ name, fields, isUnique }) => {
       const definition = [table, ...fields].join(' ')
