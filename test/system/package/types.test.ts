@@ -66,7 +66,18 @@ for (const setting of settings) {
 // `.ci/declarations.mjs` tries each entry in this way, and also with an older compiler.
 t.test('a program that imports only stretto/machine can export its machine and its calls', async t => {
   const calls = `import { type MachineChannel, machineClient } from 'stretto/machine'
-    export const open = (channel: MachineChannel) => ({ ...machineClient<typeof tickets>(channel) })`
+    export const open = (channel: MachineChannel) => ({ ...machineClient<typeof tickets>(channel) })
+    export const scores = table<{ at: Date; owner?: { id: bigint } }, [string, number]>().indexed({
+      indexes: { owner: ['owner.id', '-at'] }, unique: { number: ['@key.1'] }
+    })
+    export const board = defineMachine({
+      state: { scores }, commands: {}, queries: { top: ({ state }) => state.scores.by.owner.page({ limit: 1 }) }
+    })
+    export const { by, page } = scores.handle!
+    export const { list, count } = by.owner
+    type Accepts<Query> = Query extends Parameters<typeof list>[0] ? true : false
+    export const right: Accepts<{ where: { 'owner.id': null }; bounds: { at: { gt: Date } } }> = true
+    export const wrong: Accepts<{ where: { at: Date } } | { where: { 'owner.id': 1 } } | { bounds: { at: {} } }>[] extends false[] ? 1 : 0 = 1`
   project.write('machine.mts', readFileSync('examples/tickets/machine.ts', 'utf8') + calls)
   const compilerOptions = { strict: true, skipLibCheck: true, declaration: true, module: 'nodenext', types: ['node'] }
   const config = JSON.stringify({ compilerOptions, files: ['machine.mts'] })
