@@ -15,6 +15,11 @@ t.test('the combination of two CRCs is the CRC of the joined bytes, for any star
   fc.assert(property)
 })
 
+t.test('a few bytes have the CRC of zlib', async () => {
+  const bytes = fc.uint8Array({ minLength: 1, maxLength: 40, size: 'max' })
+  fc.assert(fc.property(bytes, fc.nat(0xffff_ffff), (few, before) => ownCrc32(few, before) === crc32(few, before)))
+})
+
 // An earlier file may have loaded the addon into this process. `checksum-addon.test.ts` checks that a start does not.
 t.test('the addon is loaded after enough work, and changes no result', async t => {
   const isLoaded = (): boolean => Object.keys(createRequire(import.meta.url).cache).some(path => /node-rs/.test(path))
