@@ -2,7 +2,7 @@
 //
 // It follows `state/deduplication.ts`, but cannot foresee everything, such as the eviction of a session. A wrong
 // prediction only costs a few refused commands (`leader-execution.ts`).
-import { readU64 } from '../../base/bytes.ts'
+import { readU16, readU64 } from '../../base/bytes.ts'
 import { commandOffset, hasFlag, inOrderFlag } from '../../protocol/record.ts'
 import type { Index } from '../../raft/types.ts'
 import { type SessionTable, sessionId } from '../../state/session-table.ts'
@@ -42,9 +42,17 @@ export class SessionForecast {
     }
   }
 
-  /** A resolve record cancels serials, so the commands of its session wait until it is applied. */
+  /**
+   * If a resolve record cancels serials, the commands of its session wait until it is applied. After a timeout, it
+   * usually follows its command and cancels nothing. A second wait in the queue would make the next call time out too.
+   */
   onResolve(proposal: Uint8Array, index: Index): void {
-    this.#note(sessionId(proposal, commandOffset.session), null, index)
+    const id = sessionId(proposal, commandOffset.session)
+    const next = (this.#pending.get(id) ?? this.#table.find(proposal, commandOffset.session))?.next ?? 0
+    let highest = readU64(proposal, commandOffset.floor)
+    for (let at = 0; at < readU16(proposal, commandOffset.count); at++)
+      highest = Math.max(highest, readU64(proposal, commandOffset.commands + 8 * at))
+    if (highest >= next) this.#note(id, null, index)
   }
 
   onApplied(applied: Index): void {
