@@ -30,6 +30,14 @@ const getsOf = (keys: number): string => `get --keys ${keys} --in-flight 256 --c
 export const publishedTables: Readonly<Record<string, PublishedTable>> = {
   lone: oneRun('first-puts,put,get --in-flight 1 --peer etcd --rounds 8'),
   calls: oneRun(`put,get,range100 --in-flight 64,1000 --connections 16 --peer etcd,redis ${sixRounds}`),
+  distance: {
+    runs: [
+      {
+        options: `put --in-flight 2000 --connections 16 --delay 75ms --peer etcd ${sixRounds}`,
+        label: 'round trips of 150 ms'
+      }
+    ]
+  },
   ycsb: oneRun(`ycsb-a,ycsb-c,ycsb-e --in-flight 64 --connections 16 --peer etcd ${sixRounds}`),
   values: { runs: [{ options: valuesOf('64KiB', 4_096), label: '64 KiB' }] },
   large: {

@@ -1,6 +1,7 @@
 // Runs the cases of a benchmark one after another. It treats all systems alike, so that their figures compare:
 //
-// - Each system is prepared and warmed up by the same code, before the first round.
+// - Each system is prepared and warmed up by the same code, before the first round. They take turns at that too, or the
+//   first one would be idle for long after its warm-up, and the last one not at all.
 // - All systems of a case keep running and take turns, because the speed of a shared machine changes within minutes.
 //   Their order is reversed from round to round, and a ratio compares only turns of one round.
 // - Work that a system has deferred, such as a compaction, gets time to end before the turn of another one.
@@ -119,11 +120,11 @@ export class Runner {
     const { testbed, zones, systems } = this.#stage
     // Without the delay, a warm-up makes more calls in its time.
     await zones.setDelay(0)
-    for (const name of orderOf(planned.systems, turn)) {
+    await takeTurns(orderOf(planned.systems, turn), async (name, yieldTurn) => {
       if (!systems.has(name))
         systems.set(name, await step(name, startMs, () => fixture.starterOf(name)(testbed, zones)))
-      await step(name, prepareMs, async () => await planned.prepare?.(this.#system(name), turn))
-    }
+      await step(name, prepareMs, async () => await planned.prepare?.(this.#system(name), turn, yieldTurn))
+    })
     await zones.setDelay(this.#delayMs)
     this.roundTripMs ??= await zones.measureRoundTrip()
   }
@@ -161,6 +162,27 @@ type Step = <Outcome>(system: string, expectedMs: number, work: () => Promise<Ou
 /** New systems also start in this order, so that none always has more time to settle before its turn. */
 function orderOf(systems: readonly string[], { round }: Turn): readonly string[] {
   return round % 2 === 0 ? systems : systems.toReversed()
+}
+
+/** Runs the work of one system at a time. A system that yields continues after each of the others has had a turn. */
+async function takeTurns(
+  systems: readonly string[],
+  work: (system: string, yieldTurn: () => Promise<void>) => Promise<void>
+): Promise<void> {
+  const waiting: (() => void)[] = []
+  const awaitTurn = (): Promise<void> => new Promise(resolve => void waiting.push(resolve))
+  const yieldTurn = (): Promise<void> => {
+    const turn = awaitTurn()
+    waiting.shift()!()
+    return turn
+  }
+  const all = systems.map(async system => {
+    await awaitTurn()
+    await work(system, yieldTurn)
+    waiting.shift()?.()
+  })
+  waiting.shift()?.()
+  await Promise.all(all)
 }
 
 function expectedMsOf(planned: PlannedCase, previous: PlannedCase | undefined): number {

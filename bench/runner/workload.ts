@@ -69,8 +69,11 @@ export interface Case<Started extends System = System> extends CaseLabel {
   readonly startsEachRound?: boolean
   /** Returns why the case cannot run, judged by the cases before it, or null. */
   obstacle?(): string | null
-  /** Stores the data and warms the system up. */
-  prepare?(system: Started, turn: Turn): Promise<unknown>
+  /**
+   * Stores the data and warms the system up.
+   * @param yieldTurn - Lets the other systems prepare up to the same point.
+   */
+  prepare?(system: Started, turn: Turn, yieldTurn?: () => Promise<void>): Promise<unknown>
   /** Resolves to null if the system does not have this call. @throws if an answer was wrong */
   measure(system: Started, turn: Turn): Promise<Sample | null>
   /** Runs once after the last round, and returns further figures. @throws if the stored data is wrong */

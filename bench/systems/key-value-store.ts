@@ -72,12 +72,15 @@ export class KeyValueStore implements System {
   }
 
   /** Runs the operation for this long, unless these processes have done so before. */
-  async warmUp(job: StoreJob, totalMs: number): Promise<void> {
+  async warmUp(job: StoreJob, totalMs: number, yieldTurn?: () => Promise<void>): Promise<void> {
     if (this.#warmUpMs.has(warmUpKeyOf(job))) return
     // Random gets would take minutes to reach most keys of a large store.
     if (job.operation === 'get') await this.#load.warmCache?.({ ...job, keys: Math.min(job.keys, warmedKeysMax) })
     const durationMs = totalMs / warmUpCallers.length
-    for (const inFlight of warmUpCallers) await this.run({ ...job, pace: { inFlight }, leadInMs: 0, durationMs })
+    for (const inFlight of warmUpCallers) {
+      await yieldTurn?.()
+      await this.run({ ...job, pace: { inFlight }, leadInMs: 0, durationMs })
+    }
     this.#warmUpMs.set(warmUpKeyOf(job), totalMs)
     this.#warmedAt = performance.now()
   }

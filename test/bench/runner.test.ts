@@ -159,3 +159,15 @@ t.test('on a slow machine the turns become shorter, so that all of them fit into
   late.complete(20_000)
   t.strictSame([late.doneShare, late.leftMs(20_000), late.leftMs(40_000)], [0.5, 20_000, 30_000])
 })
+
+t.test('the systems take turns within their warm-up', async t => {
+  const parts: string[] = []
+  const prepare: PlannedCase['prepare'] = async ({ description }, _turn, yieldTurn) => {
+    for (const part of [1, 2]) {
+      await yieldTurn!()
+      parts.push(description + part)
+    }
+  }
+  await record([{ prepare }])
+  t.strictSame(parts, ['a1', 'b1', 'a2', 'b2'])
+})

@@ -18,6 +18,8 @@ const usualTurnMs = 2_000
 /** Under full load, a new process of Node has nearly reached its full rate after this time. */
 const warmUpMsMax = 10_000
 const leadInMsMax = 500
+/** A write crosses the delay four times, and the rate settles within about eight writes of each caller. */
+const leadInDelays = 32
 
 /** `--duration` alone is the time of all rounds together, each of which gets at least a second. */
 export function timingOf({ rounds, durationMs }: Settings): { readonly rounds: number; readonly turnMs: number } {
@@ -33,7 +35,11 @@ export type LoadShape = Pick<StoreJob, 'operation' | 'pace' | 'connections' | 'w
 export function jobOf(settings: Settings, shape: LoadShape, { timeFactor }: Turn): StoreJob {
   const durationMs = timeFactor * timingOf(settings).turnMs
   const { keys, valueBytes, delayMs } = settings
-  return { ...shape, keys, valueBytes, delayMs, durationMs, leadInMs: Math.min(leadInMsMax, durationMs / 4) }
+  return { ...shape, keys, valueBytes, delayMs, durationMs, leadInMs: leadInMsOf(durationMs, delayMs) }
+}
+
+function leadInMsOf(durationMs: number, delayMs: number): number {
+  return Math.max(Math.min(leadInMsMax, durationMs / 4), leadInDelays * delayMs)
 }
 
 /** Each operation is warmed up only once, so of its cases only the one that `isFirst` takes time to prepare. */
@@ -50,13 +56,13 @@ export function loadCase(settings: Settings, shape: LoadShape, isFirst = true) {
     processes: 'warm',
     fixture: keyValueFixture(settings),
     rounds,
-    turnMs: turnMs + Math.min(leadInMsMax, turnMs / 4),
+    turnMs: turnMs + leadInMsOf(turnMs, settings.delayMs),
     prepareMs: isFirst ? warmUpMs : 0,
-    async prepare(store, turn) {
+    async prepare(store, turn, yieldTurn?) {
       const job = jobOf(settings, shape, turn)
       await store.fill(job)
       if (settings.fullLog) await store.fillLog(job)
-      await store.warmUp(job, turn.timeFactor * warmUpMs)
+      await store.warmUp(job, turn.timeFactor * warmUpMs, yieldTurn)
     },
     async measure(store, turn): Promise<Sample> {
       const job = jobOf(settings, shape, turn)
