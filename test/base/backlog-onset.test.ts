@@ -1,0 +1,25 @@
+// Which calls of a backlog get a turn while an overload is only suspected.
+import { t } from 'tap'
+import { Backlog, type BacklogPlace } from '../../lib/base/backlog.ts'
+
+t.test('a backlog whose turns are long keeps serving until it sheds', async t => {
+  const [timeoutMs, turnMs, width] = [1_000, 100, 10]
+  let now = 0
+  const backlog = new Backlog({ now: () => now }, { width, onEmpty: () => {} })
+  const places = new Set<BacklogPlace>()
+  let [servedAt, longestGapMs] = [0, 0]
+  // The calls arrive at more than three times the capacity.
+  for (; !backlog.isOverloaded && now < 5 * timeoutMs; now += 3) {
+    places.add(backlog.join({ timeoutMs, deadline: now + timeoutMs, admit: place => backlog.begin(place), shed() {} }))
+    for (const place of places) {
+      const isServed = now >= (place.beganAt ?? now) + turnMs
+      if (!isServed && now < place.waiter.deadline) continue
+      places.delete(place)
+      backlog.leave(place, isServed ? 'served' : 'expired')
+      if (isServed) servedAt = now
+    }
+    longestGapMs = Math.max(longestGapMs, now - servedAt)
+  }
+  t.ok(backlog.isOverloaded)
+  t.ok(longestGapMs <= 3 * turnMs, `no call was served for ${longestGapMs} ms`)
+})
