@@ -8,7 +8,7 @@ import type { MachineFunction } from './definition.ts'
 
 /** An application can hold several copies of this package, so no class can identify a placeholder. */
 const callField = /* @__PURE__ */ Symbol.for('stretto.shared')
-let declarations = 0
+const countsField = /* @__PURE__ */ Symbol.for('stretto.sharedCounts')
 
 /** The placeholder that a function of `shared` returns. The caller of the query gets the `Result`. */
 export interface Shared<Result> {
@@ -35,9 +35,10 @@ export function shared<Result, Input = void>(
   run: (context: never, input: Input) => Result
 ): (input: Input) => Shared<Result> {
   if (!isPlainFunction(run)) refuseInput('shared needs a function that is not async')
-  declarations++
+  processCounts().declarations++
   return (input, ...others: unknown[]) => {
     if (others.length > 0) throw new TypeError('a shared function takes one input and no context: call it in a query')
+    processCounts().calls++
     return new Proxy({ run, input }, placeholderTraps) as object as Shared<Result>
   }
 }
@@ -60,11 +61,35 @@ function refuseUse(): never {
 
 /** Runs a query, and returns either its result or the call with which it has ended. @throws TypeError */
 export function resultOrSharedCall(query: () => unknown): { readonly result: unknown } | SharedCall {
-  const declaredBefore = declarations
+  const declaredBefore = processCounts().declarations
   const result = query()
-  if (declarations !== declaredBefore)
+  if (processCounts().declarations !== declaredBefore)
     throw new TypeError(
       'it declares a shared function, which no other call could share: move `shared` out of the query'
     )
-  return (result as { readonly [callField]?: SharedCall } | null | undefined)?.[callField] ?? { result }
+  return sharedCallOf(result) ?? { result }
+}
+
+/**
+ * Runs any function of a machine, and fails if it has made a placeholder that it does not return. No trap notices
+ * `if (isMember(user))` or an ignored `requireMember(user)`, and such a check would admit everybody. @throws TypeError
+ */
+export function refusingDroppedCalls(run: () => unknown): unknown {
+  const counts = processCounts()
+  const callsBefore = counts.calls
+  const result = run()
+  const calls = counts.calls - callsBefore
+  if (calls > 1 || (calls === 1 && sharedCallOf(result) === undefined)) refuseUse()
+  return result
+}
+
+function sharedCallOf(result: unknown): SharedCall | undefined {
+  return (result as { readonly [callField]?: SharedCall } | null | undefined)?.[callField]
+}
+
+/** All copies of this package count together, because one may define the machine that another runs. */
+function processCounts(): { declarations: number; calls: number } {
+  const globals = globalThis as { [countsField]?: ReturnType<typeof processCounts> }
+  globals[countsField] ??= { declarations: 0, calls: 0 }
+  return globals[countsField]
 }
