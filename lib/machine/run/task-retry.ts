@@ -9,12 +9,12 @@
 import { refuseInput } from '../../base/errors.ts'
 import { type RetryStep, retriedKeysMax, type TaskRetry } from '../administration.ts'
 import type { RowKey } from '../definition.ts'
-import { endRest } from './attempts.ts'
+import { endRest } from './attempt-records.ts'
 import { encodeRowKey, keySpace, rangeUnder, type StoredRange } from './keys.ts'
 import { firstRows, type StoredRows, type WritableRows } from './stored-rows.ts'
 import { parseTaskEntry, postponedTask, putTask, readTask, type Task } from './tasks.ts'
 
-/** A step writes at most three times this much: each key occurs in three rows, and a character has up to three bytes. */
+/** A step writes up to three times this much: a key occurs in three rows, and a character can take three bytes. */
 const stepLengthWanted = 65_536
 const lengthPerTask = 200
 

@@ -69,7 +69,8 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
     quotas: () => Array.from({ length: 1_000 }, (_, at) => ({ ...usage, prefix: nameOf(at) })),
     indexes: () => indexes,
     functions: () => functions,
-    overdueTasks: async () => functions.map(({ name }) => ({ kind: 'effect', name, overdueMs: 1 })),
+    overdueTasks: async () =>
+      functions.map(({ name }) => ({ kind: 'effect', name, overdueMs: 1, waiting: 1, failing: 1 })),
     queues: async () => queues,
     usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
   })
