@@ -121,6 +121,14 @@ t.test('uniqueness holds at the end of a rule, ignores missing values, and tells
     await t.rejects(put([9, { b }]), /an array or an object in the field b/)
 })
 
+t.test('a path that leads into an array fails the rule, because its values would all count as null', async t => {
+  const { put, keys } = machineWith({ unique: { one: ['lines.code'] } })
+  for (const lines of [[{ code: 1 }], new Set([{ code: 1 }]), new Map([['code', 1]])])
+    await t.rejects(put([9, { lines }]), /an array or an object in the field lines.code/)
+  await put(...numbered([{}, { lines: {} }, { lines: new Date(0) }, { lines: { code: 1 } }]))
+  t.strictSame(await keys({ where: { 'lines.code': null } }), [0, 1, 2])
+})
+
 t.test('count has no limit of its own, and list has that of tables', async t => {
   const { put, ask } = machineWith({ indexes: { one: ['@value'] } })
   await put(...numbered(Array.from({ length: 10_001 }, () => true)))
