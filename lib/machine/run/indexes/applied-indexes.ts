@@ -27,12 +27,9 @@ export function appliedIndexes(host: MachineHost, applied: AppliedRows): Machine
 }
 
 function awaitedIn(rows: StoredRows, indexes: readonly IndexDeclaration[]): string | null {
-  for (const { name, definition } of indexes) {
-    const stored = readValidIndex(rows, definition)
-    const progress = stored?.state === 'building' ? ` (${stored.done} rows so far)` : ''
-    if (stored?.state !== 'ready') return `the index ${name} is being built${progress}`
-  }
-  return null
+  const awaited = indexes.find(({ definition }) => readValidIndex(rows, definition)?.state !== 'ready')
+  // The text has no progress, because a node logs each change of its reason for not being ready.
+  return awaited === undefined ? null : `the index ${awaited.name} is being built`
 }
 
 function excessIn(rows: StoredRows, declared: readonly IndexDeclaration[]): string | null {
