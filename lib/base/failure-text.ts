@@ -31,6 +31,21 @@ export function stackOfThrown(thrown: unknown): string | undefined {
   }
 }
 
+/** Adds the frames of the stack. A log prints those as lines, so no text that a message quotes may pass for one. */
+export function textWithFrames(thrown: unknown, lengthMax: number): string {
+  return textWithCauses(thrown, lengthMax).replaceAll(/\n(?= {4}at )/g, '\\n') + framesOf(thrown)
+}
+
+function framesOf(thrown: unknown): string {
+  try {
+    const { stack = '', message } = thrown as Error
+    const withoutMessage = message.includes('\n') ? stack.replace(message, '') : stack
+    return /\n {4}at .*/s.exec(withoutMessage)?.[0] ?? ''
+  } catch {
+    return ''
+  }
+}
+
 function textOf(thrown: unknown): string {
   const text = stringOfThrown(thrown)
   if (isError(thrown) || !text.startsWith('[object ')) return text

@@ -120,6 +120,7 @@ t.test('options that do not fit the machine are refused', async t => {
   const valid = { machine: alarms, workload: async () => {} }
   for (const [options, message] of [
     [{ machine: alarms }, 'machine requires workload'],
+    [{ ...valid, machine: { state: {}, commands: {} }, effects: {} }, 'pass them to defineMachine first'],
     [{ ...valid, upgradeFrom: () => {} }, 'upgradeFrom must be the result of defineMachine'],
     [{ ...valid, effects: { post: () => {} } }, 'the machine declares no effect post'],
     [{ ...valid, effects: { mail: 1 } }, 'needs a function for the effect mail'],
