@@ -13,7 +13,9 @@ import { commandBytesMax } from './write/write-batch.ts'
 
 /** The methods of a machine that give the types of its calls: those of `JsonMachine`. */
 export interface TypedMachine {
+  /** Gives the types of commands and their results. */
   apply(...input: never[]): unknown
+  /** Gives the types of questions and their answers. */
   query(...input: never[]): unknown
 }
 

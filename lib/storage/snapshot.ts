@@ -27,6 +27,7 @@ export interface SnapshotSource {
   close(): void
 }
 
+/** The blocks of the log whose history is to accompany a snapshot. */
 export interface RecentHistoryRequest {
   /** The record before the first block. */
   readonly base: LogId
@@ -35,6 +36,7 @@ export interface RecentHistoryRequest {
   readonly bytesMax: number
 }
 
+/** The history that accompanies a snapshot. */
 export interface RecentHistory {
   /** It covers this many blocks, the last ones. */
   readonly blocks: number

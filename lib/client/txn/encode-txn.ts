@@ -36,6 +36,7 @@ export interface TxnParts extends PackableBranches {
   readonly compares: readonly PackableCompare[]
 }
 
+/** The response of a nested transaction. */
 export interface TxnAnswer {
   /** True if all comparisons held. */
   readonly succeeded: boolean

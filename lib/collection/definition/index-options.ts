@@ -81,6 +81,7 @@ export interface CollectionOptions<Indexes = NamedIndexes, Unique = NamedIndexes
   readonly nested?: boolean | undefined
 }
 
+/** The fields of an index, in either form of its declaration. */
 export type FieldsOf<Index> = Index extends { readonly fields: infer Fields } ? Fields : Index
 
 /** Demands a property for each mistake, so that the compiler prints its name, which is a sentence. */

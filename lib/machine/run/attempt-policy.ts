@@ -4,7 +4,7 @@
 // Nothing tells that from an ordinary failover, so each leader commits a little more in advance than its predecessor:
 //
 // 1. A task that falls due under this leader runs without any record.
-// 2. The first tasks of a name that a new leader finds due may have been running. It notes them, and runs them together.
+// 2. The first tasks of a name that a new leader finds due may have been running. It notes and runs them together.
 // 3. A task with another leader's note is a suspect. It runs alone within its name, after a record of that attempt.
 // 4. A leader that finds such a record counts the attempt as lost, postpones the task, and gives its name a strike.
 //
@@ -26,7 +26,7 @@ const strikesWithProgressMax = 3
 const strikeDecayMs = 600_000
 /** After a rest, all tasks are suspects for three times as long, up to this. */
 const suspicionMsMax = 300_000
-/** Suspects of different names take turns, so that a loss has one cause. But one that hangs delays no other for longer. */
+/** Suspects of different names take turns, so that a loss has one cause. One that hangs delays no other for longer. */
 const soloHeadStartMs = 1_000
 
 export interface Strikes {

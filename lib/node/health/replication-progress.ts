@@ -7,6 +7,7 @@ import type { Index } from '../../raft/types.ts'
 
 const stalledAfterMs = 10_000
 
+/** Shows whether a node that lags is still catching up. */
 export interface ProgressStatus {
   /** For how long the node has stored and applied nothing, and has received no data from a leader. */
   readonly idleMs: number

@@ -14,7 +14,7 @@ import {
 export class SequentialModel {
   /** The waiting timers by name and key. One with a date in the past cannot run before it was set. */
   timers = new Map<string, { readonly due: number; readonly runsAt: number }>()
-  /** All requested effects by their data. One that was cancelled or replaced need not run, but may have begun before. */
+  /** All requested effects by their data. One that was cancelled or replaced need not run, but may have begun. */
   effects = new Map<string, { readonly name: EffectName; readonly id: string; readonly isWithdrawn: boolean }>()
   readonly results = new Map<string, EffectResult>()
   /** The script that has succeeded with each idempotency key. All calls of a run are within one day. */

@@ -89,7 +89,7 @@ t.test('a job is expected to be as much slower as the jobs that have computed be
 
 const recorded = readDurations(recordedFile)
 const actual = { jobs: [...testFiles(), ...commands], rotation, daily: dailyCommands, durations: recorded }
-/** This is allowed for the steps of `.ci/run` before the queue: installation, types, lint, documents and one release. */
+/** The time for the steps of `.ci/run` before the queue: installation, types, lint, documents and one release. */
 const preparation = { seconds: 240, cpuSeconds: 300 }
 
 /** Plays `.ci/run` in virtual time on two CPUs, which the running jobs share. */

@@ -1,6 +1,6 @@
 // Tells a node which indexes its applied state can serve, so that it can decide about readiness and leadership.
 import { asStrettoError } from '../../../base/errors.ts'
-import type { IndexDeclaration, MachineIndexes } from '../../../state/machine-indexes.ts'
+import type { MachineIndexes, TableIndexDeclaration } from '../../../state/machine-indexes.ts'
 import type { MachineHost } from '../host.ts'
 import type { AppliedRows, StoredRows } from '../stored-rows.ts'
 import { readStoredIndexes, readValidIndex, storedIndexesMax } from './stored-indexes.ts'
@@ -26,13 +26,13 @@ export function appliedIndexes(host: MachineHost, applied: AppliedRows): Machine
   }
 }
 
-function awaitedIn(rows: StoredRows, indexes: readonly IndexDeclaration[]): string | null {
+function awaitedIn(rows: StoredRows, indexes: readonly TableIndexDeclaration[]): string | null {
   const awaited = indexes.find(({ definition }) => readValidIndex(rows, definition)?.state !== 'ready')
   // The text has no progress, because a node logs each change of its reason for not being ready.
   return awaited === undefined ? null : `the index ${awaited.name} is being built`
 }
 
-function excessIn(rows: StoredRows, declared: readonly IndexDeclaration[]): string | null {
+function excessIn(rows: StoredRows, declared: readonly TableIndexDeclaration[]): string | null {
   const kept = readStoredIndexes(rows).filter(({ state }) => state !== 'dropping')
   const { size } = new Set([...kept, ...declared].map(({ definition }) => definition))
   if (size <= storedIndexesMax) return null

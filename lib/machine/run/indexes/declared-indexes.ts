@@ -1,11 +1,11 @@
 // The indexes that one release declares. Only such a release can read an index, or refuse a value for it.
 import { refuseInput } from '../../../base/errors.ts'
-import type { IndexDeclaration } from '../../../state/machine-indexes.ts'
+import type { TableIndexDeclaration } from '../../../state/machine-indexes.ts'
 import type { DeclaredState } from '../../definition.ts'
 import { IndexShape } from './index-shape.ts'
 import { storedIndexesMax } from './stored-indexes.ts'
 
-export interface ReleaseIndex extends IndexDeclaration {
+export interface ReleaseIndex extends TableIndexDeclaration {
   /** Its name under `by`. */
   readonly member: string
   readonly shape: IndexShape
