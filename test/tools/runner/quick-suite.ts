@@ -11,13 +11,12 @@ const cheapSecondsMax = 0.5
 export const strongFiles: readonly string[] = Object.entries({
   backup: 'prepared-location uploader',
   client: 'interleavings lock-holders released-resources resolve seen-state tentative-read transact-unawaited',
-  'client/contention': 'failed-commits property',
+  'client/contention': 'failed-commits',
   collection: 'declarations live transactions',
-  embedded: 'embed',
+  embedded: 'defined-machine embed',
   'embedded/thread': 'port-fetch',
   etcd: 'etcd-api',
   export: 'round-trip',
-  machine: 'formats live-queries model rules tasks',
   network: 'peers ws-net',
   'network/dns': 'host-resolver',
   'network/tls': 'client',
@@ -32,7 +31,7 @@ export const strongFiles: readonly string[] = Object.entries({
   server: 'early-query released-resources',
   'server/auth': 'logins',
   sim: 'schedules',
-  'sim/defined': 'limits property',
+  'sim/defined': 'limits',
   state: 'exactly-once session',
   'state/application': 'table-machine',
   'state/kv': 'commands power-cut quotas transaction',
@@ -48,7 +47,8 @@ export const strongFiles: readonly string[] = Object.entries({
 
 /** Whether `npm test` runs this file. A new file counts as cheap until its duration is recorded. */
 export function isQuick(file: string, durations: Durations): boolean {
-  if (strongFiles.includes(file)) return true
+  // Whole applications rest on defined machines, so all their tests run.
+  if (strongFiles.includes(file) || file.startsWith('test/machine/')) return true
   // Tests of the whole system may need other programs, or the history of the repository.
   if (file.startsWith('test/system/')) return false
   return (durations.get(file)?.cpuSeconds ?? 0) <= cheapSecondsMax
