@@ -193,7 +193,7 @@ export function scriptedMachine(draws: Draws, onRun: () => void) {
     if (draws.strikes('failing tasks', 0.2)) throw intendedBug
   }
   return defineMachine({
-    state: draws.strikes('changed indexes', 0.5) ? { ...state, rows: otherRows as never } : state,
+    state: draws.strikes('changed indexes', 0.5) ? ({ ...state, rows: otherRows } as unknown as typeof state) : state,
     refusals: { AS_ASKED: refusal<Trace>() },
     commands: {
       run(context, { id, operations, ending }: Script) {

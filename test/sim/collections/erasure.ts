@@ -35,7 +35,12 @@ async function eraseOn(context: RunContext, node: SimNode, revision: number, sec
   // An erasure waits this long for clients that may ask for a result again, which would outlast most runs.
   node.limits.timeoutMsDefault = 500
   const { erasure } = recorder.made.machine as KvMachine
-  const machine = { erasure, compactedRevision: recorder.compactedRevision } as ServerMachine
+  const machine = {
+    erasure,
+    historyErasure: erasure,
+    revision: recorder.made.revision,
+    compactedRevision: recorder.compactedRevision
+  } as unknown as ServerMachine
   busy.add(runtime)
   try {
     await new NodeErasure({ env: env!, runtime, machine, revision }).run()

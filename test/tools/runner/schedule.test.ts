@@ -46,7 +46,7 @@ t.test('each rotating job is due once a week, although other jobs and all durati
 t.test('a plan has each job once, a daily job is always due, and the order of a turn changes', async t => {
   const plans = Array.from({ length: turns }, (_, day) => plan({ ...rotating, daily: ['long-0'], day }))
   for (const each of plans) {
-    t.strictSame(Object.values(each).flat().toSorted(), rotating.jobs.toSorted())
+    t.strictSame([...each.required, ...each.due, ...each.changed, ...each.spare].toSorted(), rotating.jobs.toSorted())
     t.strictSame(each.required, ['ordinary'])
     t.ok(each.due.includes('long-0'))
   }
