@@ -431,3 +431,15 @@ function refusalAfterPause(pauseMs: number): StrettoError | null {
   flow.queued(cost)
   return flow.refuseQueued(now + pauseMs / 10, now, now)
 }
+
+t.test('after the distance has grown, calls gather only if they exceed the window', async t => {
+  const flow = new FlowControl('calls')
+  callInTurn(flow, 0, 100, 2)
+  callInTurn(flow, 100, 3_000, 150)
+  const other = { cost, sentAt: 3_200, costInFlight: 0 }
+  flow.queued(cost)
+  flow.sent(other, 3_200)
+  t.notOk(flow.gathers(3_201))
+  flow.queued(1_000 * cost)
+  t.ok(flow.gathers(3_201))
+})
