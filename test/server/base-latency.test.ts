@@ -56,7 +56,7 @@ t.test('a transit window outlasts a small request for a second, but no failure',
     return window.size
   }
   t.strictSame([sizeAfter(100, 1_000), sizeAfter(5, 1_500), sizeAfter(5, 2_000)], [210, 210, 20])
-  t.equal(window.offered, 8, 'the client multiplies it by 2.5')
+  t.equal(window.clientFactor, 2.5)
   window.onFailed(1, 2_001)
   t.equal(window.size, 0)
 })
