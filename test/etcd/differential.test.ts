@@ -1,6 +1,6 @@
 // The same random requests to etcd and to a node get the same responses.
 import { t } from 'tap'
-import { dailySeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/daily.ts'
 import { compareWithEtcd, etcdFile } from './differential.ts'
 
 const requests = 300
@@ -8,7 +8,7 @@ const requests = 300
 const skip = etcdFile === null && 'etcd is not installed: Debian has it as etcd-server'
 
 t.test('a node answers requests like etcd', { skip }, async t => {
-  const seed = Number(process.env['DIFFERENTIAL_SEED'] ?? dailySeeds(1)[0])
+  const seed = Number(process.env['DIFFERENTIAL_SEED'] ?? freshSeeds(1)[0])
   t.comment(`seed ${seed}`)
   await compareWithEtcd(seed, requests)
   t.pass(`${requests} requests without a difference`)

@@ -7,7 +7,7 @@ import { parseColumns, parseTypes, typesText } from '../../lib/export/columns.ts
 import { CsvWriter, JsonRowWriter, type RowWriter } from '../../lib/export/row-writer.ts'
 import { tableRecordOf } from '../../lib/export/table-record.ts'
 import { readRows } from '../../lib/import/rows/read-rows.ts'
-import { dailySeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/daily.ts'
 
 type Records = ReadonlyMap<string, Readonly<Record<string, unknown>>>
 
@@ -114,7 +114,7 @@ t.test('an export and an import return the same records', async t => {
         : isDeepStrictEqual(withoutNulls(fromCsv), withoutNulls(records))
     return isSame && isDeepStrictEqual(fromRows, records)
   })
-  for (const seed of [1, ...dailySeeds(1)]) await t.resolves(fc.assert(property, { seed, numRuns: 200 }))
+  for (const seed of [1, ...freshSeeds(1)]) await t.resolves(fc.assert(property, { seed, numRuns: 200 }))
 })
 
 t.test('a row that looks like the footer of psql returns', async t => {

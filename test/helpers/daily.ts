@@ -12,7 +12,7 @@ export const day = numberIn('DAY') ?? Math.floor(Date.now() / dayMs)
 export const runSeed = numberIn('TEST_SEED') ?? seedOfCommit()
 
 /** Returns seeds that belong to this run's seed alone. A test names the seed in its failure. */
-export function dailySeeds(count: number): number[] {
+export function freshSeeds(count: number): number[] {
   return Array.from({ length: count }, (_, at) => runSeed * count + at)
 }
 

@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { t } from 'tap'
 import { parseTypes } from '../../lib/export/columns.ts'
 import { readRows } from '../../lib/import/rows/read-rows.ts'
-import { dailySeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/daily.ts'
 
 type Field = readonly [name: string, value: string | number]
 
@@ -53,5 +53,5 @@ t.test('each value of a JSON row keeps its name, gets the type of that name, and
       .map(record => [keyColumns.map(name => record[name]).join('/'), JSON.stringify(record)])
     assert.deepEqual(imported, expected)
   })
-  for (const seed of [1, ...dailySeeds(1)]) await t.resolves(fc.assert(property, { seed, numRuns: 50 }))
+  for (const seed of [1, ...freshSeeds(1)]) await t.resolves(fc.assert(property, { seed, numRuns: 50 }))
 })

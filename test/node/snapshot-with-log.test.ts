@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
-import { dailySeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/daily.ts'
 import { incrementsOf } from '../helpers/machine/increment-proposals.ts'
 import { configurationOf, Scenario } from '../helpers/sim/scenario.ts'
 
@@ -96,6 +96,6 @@ t.test('a snapshot has the right membership with changes both within its recent 
 
 t.test('a node that installs a snapshot gets the committed memberships, and no other', async t => {
   const property = fc.asyncProperty(caseArbitrary, transferSnapshot)
-  for (const seed of [1, ...dailySeeds(1)])
+  for (const seed of [1, ...freshSeeds(1)])
     await t.resolves(fc.assert(property, { seed, numRuns: 6, endOnFailure: true }))
 })

@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import { Client } from '../../lib/client/kv-client.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
-import { dailySeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/daily.ts'
 import { LoadBalancer } from '../helpers/sim/load-balancer.ts'
 import { SimClients } from '../helpers/sim/sim-clients.ts'
 
@@ -24,7 +24,7 @@ async function setUp(seed: number, nodes = 3) {
   return { sim, cluster, balancer, connect, nodeOf, setLinks }
 }
 
-for (const seed of [1, 2, ...dailySeeds(2)]) {
+for (const seed of [1, 2, ...freshSeeds(2)]) {
   t.test(`calls continue after each fault of the client's node, and are applied once (seed ${seed})`, async t => {
     const { sim, cluster, balancer, connect, nodeOf, setLinks } = await setUp(seed, seed % 2 === 0 ? 5 : 3)
     const random = cluster.world.random('faults')

@@ -1,10 +1,10 @@
 // A platform deploys, scales and disturbs clusters, with other seeds for each commit.
 import { t } from 'tap'
-import { dailySeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/daily.ts'
 import { runPlatform } from '../helpers/sim/platform/platform.ts'
 import { drawCase } from '../helpers/sim/platform/steps.ts'
 
-for (const seed of dailySeeds(25)) {
+for (const seed of freshSeeds(25)) {
   t.test(`npm run deploys -- --seeds 1 --seed ${seed}`, async t => {
     const { violation } = await runPlatform(drawCase(seed, 3))
     t.equal(violation?.message, undefined)

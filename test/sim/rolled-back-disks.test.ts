@@ -5,7 +5,7 @@ import { createCollection } from '../../lib/collection/collection.ts'
 import { MemoryNet } from '../../lib/network/memory-net.ts'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import { ProcessRun } from '../../lib/sim/world/scheduler.ts'
-import { dailySeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/daily.ts'
 import { ClonedDirectories } from '../helpers/sim/cloned-directories.ts'
 import { macrotask } from '../helpers/time/arbitrary-event-order.ts'
 
@@ -54,7 +54,7 @@ class Site extends ClonedDirectories {
   }
 }
 
-for (const seed of [1, 2, ...dailySeeds(2)]) {
+for (const seed of [1, 2, ...freshSeeds(2)]) {
   t.test(`mirrors, watches and live queries follow each rollback (seed ${seed})`, t =>
     new Site(seed).run(async site => {
       const { db, other } = site

@@ -1,6 +1,6 @@
 // Checks the properties of `undo --writes` with fresh seeds.
 import { t } from 'tap'
-import { dailySeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/daily.ts'
 import { checkReplayProperty } from './replay-property.ts'
 import { checkUndoProperty } from './undo-property.ts'
 
@@ -10,7 +10,7 @@ t.test('the keys are as in a replay without the chosen transactions, or the repo
   const common = [1, 4, 7]
   // These have a promotion that keeps a counter, a refused removal of a job, and the removal of a job that has run.
   const rare = [62_709, 62_499, 63_042]
-  for (const seed of [...common, ...rare, ...dailySeeds(3)])
+  for (const seed of [...common, ...rare, ...freshSeeds(3)])
     for (const each of await checkReplayProperty(seed)) outcomes.add(each)
   for (const each of ['conflict', 'counterInUse', 'subtracted', 'returned', 'ran', 'changed', 'removedWithRun'])
     t.ok(outcomes.has(each), each)
@@ -18,7 +18,7 @@ t.test('the keys are as in a replay without the chosen transactions, or the repo
 
 t.test('records, indexes and counters agree after any undo, also if it or the leader is killed', async t => {
   let [undone, kept] = [0, 0]
-  for (const seed of dailySeeds(4)) {
+  for (const seed of freshSeeds(4)) {
     const totals = await checkUndoProperty(seed)
     undone += totals.undone
     kept += totals.kept

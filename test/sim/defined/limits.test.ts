@@ -4,7 +4,7 @@ import type { StrettoError } from '../../../lib/base/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
 import { defineMachine, effect, table, timer } from '../../../lib/machine/machine.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
-import { dailySeeds } from '../../helpers/daily.ts'
+import { freshSeeds } from '../../helpers/daily.ts'
 import { DefinedScenario } from '../../helpers/sim/defined-scenario.ts'
 
 let executedBytes = 0
@@ -48,7 +48,7 @@ const faults: Record<string, (scene: Scene, leader: SimNode) => Promise<void>> =
   }
 }
 
-for (const seed of dailySeeds(Number(process.env['FC_RUNS'] ?? 1))) {
+for (const seed of freshSeeds(Number(process.env['FC_RUNS'] ?? 1))) {
   const [name, fault] = Object.entries(faults)[seed % Object.keys(faults).length]!
   t.test(`seed ${seed}: after ${name}, fates are true, and all tasks and live queries catch up`, async t => {
     const random = new Random(seed, 'limits')

@@ -1,6 +1,6 @@
 // Compares the real queue with its model, under faults, with seeds of the commit. SIM_SCALE multiplies their number.
 import { t } from 'tap'
-import { dailySeeds } from '../../helpers/daily.ts'
+import { freshSeeds } from '../../helpers/daily.ts'
 import { runQueueSeed } from './workload.ts'
 
 const scale = Number(process.env['SIM_SCALE'] ?? 1)
@@ -8,7 +8,7 @@ t.setTimeout(600_000 + scale * 120_000)
 
 t.test('each step and each answer of the queue is one of the model', async t => {
   const steps = new Map<string, number>()
-  for (const seed of dailySeeds(2 * scale)) t.equal(await runQueueSeed(seed, steps), null)
+  for (const seed of freshSeeds(2 * scale)) t.equal(await runQueueSeed(seed, steps), null)
   t.comment(JSON.stringify(Object.fromEntries(steps)))
 })
 

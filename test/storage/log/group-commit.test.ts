@@ -7,7 +7,7 @@ import type { Done } from '../../../lib/base/env.ts'
 import { type ChainedLogId, type HardState, unknownLogId } from '../../../lib/raft/types.ts'
 import type { LevelLog } from '../../../lib/storage/log/level-log.ts'
 import { type MetadataStore, openMetadata } from '../../../lib/storage/log/metadata/metadata-store.ts'
-import { dailySeeds } from '../../helpers/daily.ts'
+import { freshSeeds } from '../../helpers/daily.ts'
 import { chainOf, endOf, identity, persist } from '../../helpers/log/log-blocks.ts'
 import { SimDiskHarness } from '../../helpers/log/sim-disk-harness.ts'
 
@@ -127,5 +127,5 @@ t.test('each reported term, vote and block survives a power failure at any momen
       harness.time.run(100)
     }
   })
-  for (const seed of [1, ...dailySeeds(1)]) t.doesNotThrow(() => fc.assert(property, { seed, numRuns: 30 }))
+  for (const seed of [1, ...freshSeeds(1)]) t.doesNotThrow(() => fc.assert(property, { seed, numRuns: 30 }))
 })
