@@ -10,6 +10,8 @@ import { defineAdapter, type StoredSession } from './adapter.ts'
 import { deserialize } from './deserialize.ts'
 import { MessageChannel } from './message-channel.ts'
 
+export type * from './inferred-types.ts'
+
 /** Options of an adapter. */
 export interface AdapterOptions extends ClusterAdapterOptions {
   /**

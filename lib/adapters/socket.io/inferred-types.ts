@@ -1,0 +1,2 @@
+// Applications need not import these types, but the compiler names them in the declarations that it infers.
+export type { AnyStore } from '../any-store.ts'
