@@ -192,8 +192,9 @@ export function scriptedMachine(draws: Draws, onRun: () => void) {
     journal.set(position, { ...occasion, ...perform(context, `${position}`, operationsOn(occasion)) })
     if (draws.strikes('failing tasks', 0.2)) throw intendedBug
   }
+  const changed: {} = draws.strikes('changed indexes', 0.5) ? { rows: otherRows } : {}
   return defineMachine({
-    state: draws.strikes('changed indexes', 0.5) ? ({ ...state, rows: otherRows } as unknown as typeof state) : state,
+    state: { ...state, ...changed },
     refusals: { AS_ASKED: refusal<Trace>() },
     commands: {
       run(context, { id, operations, ending }: Script) {
