@@ -6,11 +6,11 @@
 //
 // - Only a deferred turn has follow-ups. From any other callback, `soon` is `defer`. So input that arrives together is
 //   still batched, and a program that awaits one call after the other gives up the event loop for each of them.
-// - A turn accepts follow-ups for `followUpMsMax`. Later ones are deferred, so a backlog yields.
+// - A turn accepts follow-ups for `turnMs`. Later ones are deferred, so a backlog yields.
 import type { Env } from './env.ts'
 
-/** The time limit for follow-ups, which equals one turn of `inTurns`. */
-const followUpMsMax = 4
+/** Long work gives up the event loop after this time, so that other requests wait only briefly. */
+export const turnMs = 4
 
 /** Calls `step` after the current turn, and never later than `env.defer` would. */
 export function soon(env: Pick<Env, 'defer' | 'soon'>, step: () => void): void {
@@ -42,7 +42,7 @@ export class FollowUps {
   }
 
   #run(turn: () => void, defer: Env['defer']): void {
-    this.#until = this.#now() + followUpMsMax
+    this.#until = this.#now() + turnMs
     let next = 0
     try {
       turn()

@@ -2,7 +2,7 @@
 
 import type { Env } from './env.ts'
 import { asStrettoError, type StrettoError } from './errors.ts'
-import { soon } from './follow-ups.ts'
+import { soon, turnMs } from './follow-ups.ts'
 
 export interface Pace {
   readonly turnMs: number
@@ -14,15 +14,15 @@ export interface Pace {
   readonly hurries?: () => boolean
 }
 
-const steady: Pace = { turnMs: 4 }
+const steady: Pace = { turnMs }
 
 /** An `EagerDone` that gets the error that a step has thrown. */
 type TurnsDone = (error: StrettoError | null) => void
 
 /** Calls `step` until it returns false or throws a StrettoError. The first turn runs synchronously. */
 export function inTurns(env: Omit<Env, 'random'>, step: () => boolean, done: TurnsDone, pace = steady): void {
-  const { turnMs, stepsPerLook = 1 } = pace
-  const end = env.now() + turnMs
+  const { stepsPerLook = 1 } = pace
+  const end = env.now() + pace.turnMs
   let goesOn = true
   try {
     do {

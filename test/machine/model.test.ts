@@ -34,7 +34,7 @@ t.test('results and fates are true, and all tasks and live queries catch up, aft
     'a stored result',
     'an index that is being built',
     'an interrupted read',
-    'an outdated outcome',
+    'an outdated changeset',
     'the limit of credit',
     'the limit of unapplied bytes'
   ])

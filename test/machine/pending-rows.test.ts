@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
-import { PendingRows } from '../../lib/machine/run/pending-rows.ts'
-import { firstRows, type StoredRow, scanOrdered } from '../../lib/machine/run/stored-rows.ts'
+import { PendingRows } from '../../lib/machine/run/rows/pending-rows.ts'
+import { firstRows, type StoredRow, scanOrdered } from '../../lib/machine/run/rows/stored-rows.ts'
 import { OrderedKeys } from '../../lib/storage/rows/ordered-keys.ts'
 
 const value = Uint8Array.of(1)

@@ -7,8 +7,8 @@ import { toHex } from '../../lib/base/bytes.ts'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { callKind, errorOfCommand, packCall, unpackCall } from '../../lib/machine/calls.ts'
 import { checked, defineMachine, table } from '../../lib/machine/machine.ts'
-import { PendingRows } from '../../lib/machine/run/pending-rows.ts'
 import { ReceiptSweeper } from '../../lib/machine/run/receipt-sweeper.ts'
+import { PendingRows } from '../../lib/machine/run/rows/pending-rows.ts'
 import { packValue } from '../../lib/machine/values.ts'
 import { keyBytes } from '../../lib/protocol/kv/key-text.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
@@ -38,11 +38,11 @@ function outcomeOf(leader: ManualLeader, key: string, input?: unknown, name = 'a
 
 const receiptRowsOf = ({ keys }: ManualLeader): string[] => keys.filter(key => key.startsWith('k'))
 
-t.test('keyed calls follow the model through lost outcomes, full disks, pauses and jumps of the clock', async t => {
+t.test('keyed calls follow the model through lost changesets, full disks, pauses and jumps of the clock', async t => {
   const steps = fc.record({
     key: fc.constantFrom('a', 'b', 'c'),
     input: fc.constantFrom('one', 'one', 'two', 'refused'),
-    fault: fc.constantFrom('none', 'none', 'lost outcome', 'full disk', 'pause'),
+    fault: fc.constantFrom('none', 'none', 'lost changeset', 'full disk', 'pause'),
     jumpHours: fc.constantFrom(0, 0, 0, 0, -30, -1, 30),
     waitHours: fc.constantFrom(0, 1, 12, 23, 25)
   })
@@ -52,8 +52,9 @@ t.test('keyed calls follow the model through lost outcomes, full disks, pauses a
     let count = 0
     for (const { key, input, fault, jumpHours, waitHours } of all) {
       leader.hasSpace = fault !== 'full disk'
-      if (fault === 'lost outcome') leader.submit('add', 'lost', kind, key)
-      if (fault === 'lost outcome' || fault === 'pause') leader.failOver(leader.hostOf(machine, {}, fault === 'pause'))
+      if (fault === 'lost changeset') leader.submit('add', 'lost', kind, key)
+      if (fault === 'lost changeset' || fault === 'pause')
+        leader.failOver(leader.hostOf(machine, {}, fault === 'pause'))
       const [receipt, outcome] = [receipts.get(key), outcomeOf(leader, key, input)]
       if (receipt !== undefined) assert.equal(outcome, receipt.input === input ? receipt.result : 'key-reused')
       else if (input === 'refused') assert.equal(outcome, 'NO')

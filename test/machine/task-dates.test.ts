@@ -8,9 +8,9 @@ import {
   nameRestMs,
   planAttempt,
   soloWaitMs
-} from '../../lib/machine/run/attempt-policy.ts'
-import { correctedRunAt } from '../../lib/machine/run/clock-correction.ts'
-import { failedTask, newTask } from '../../lib/machine/run/tasks.ts'
+} from '../../lib/machine/run/tasks/attempt-policy.ts'
+import { correctedRunAt } from '../../lib/machine/run/tasks/clock-correction.ts'
+import { failedTask, newTask } from '../../lib/machine/run/tasks/stored-tasks.ts'
 
 const date = 1e9
 /** This seed shortens no wait. */

@@ -1,4 +1,5 @@
 // The metrics of a defined machine: its calls by their declared names, and how late its timers and effects are.
+
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { StrettoError } from '../../lib/base/errors.ts'
@@ -7,7 +8,7 @@ import { startNode } from '../../lib/embedded/embed.ts'
 import { cancelTasks, inspectMachine, type StateName } from '../../lib/machine/administration.ts'
 import { defineMachine, effect, machineClient, refusal, timer } from '../../lib/machine/machine.ts'
 import { readOverdueTasks } from '../../lib/server/http/overdue-tasks.ts'
-import { StateFault } from '../../lib/state/application/command-execution.ts'
+import { InterruptedRead } from '../../lib/state/application/incomplete-read.ts'
 import { samplesOf } from '../helpers/cluster/crowded-metrics.ts'
 import { until } from '../helpers/time/awaited.ts'
 
@@ -36,7 +37,7 @@ function readAfter(faults: readonly Error[], date = 10_000) {
   })
 }
 
-const interruptions = (length: number): Error[] => Array.from({ length }, () => new StateFault(null))
+const interruptions = (length: number): Error[] => Array.from({ length }, () => new InterruptedRead())
 
 t.test('each timer and effect has an age, also if the read takes several turns', async t => {
   for (const count of [0, 19]) {

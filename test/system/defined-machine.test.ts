@@ -172,14 +172,14 @@ t.test('with waitForBackup, an ephemeral instance runs an effect only when the b
   const [first, second] = await newNodes(2)
   const app = await new Application(t, { ...first!, ...shared, peerSecret }, bucket.variables).ready()
   let refusals = 0
-  // The outcome of the timer contains this word.
+  // The changeset of the timer contains this word.
   bucket.intercept = ({ body }) => {
     if (body === undefined || !Buffer.from(body).includes('reminded')) return null
     refusals++
     return { status: 503, bytes: new Uint8Array() }
   }
   await connectTo(t, [first!.listen]).call.remind('a')
-  await until('repeated uploads of the outcome', () => refusals >= 3)
+  await until('repeated uploads of the changeset', () => refusals >= 3)
   t.strictSame(app.mails, [])
   bucket.intercept = () => null
   await app.mail('a')

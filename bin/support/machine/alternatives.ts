@@ -1,4 +1,4 @@
-// Names the way for an operator who has used a command of the key-value store on a defined machine.
+// Says which command to use on a defined machine, in place of one that needs the key-value store.
 import { errorText } from '../../../lib/base/usage-error.ts'
 import { withAdvice } from '../process/exit-code.ts'
 

@@ -1,18 +1,18 @@
 // Deletes the receipts of idempotency keys once they have expired. `receipts.ts` has their layout.
 import type { ExecutionTerms } from '../../state/executor.ts'
-import { numberPartAt, numberPartBytes, rangeUnder } from './keys.ts'
 import { receiptPrefixes } from './receipts.ts'
-import { firstRows, type RowChange, type WritableRows } from './stored-rows.ts'
-import type { TaskRunner, TaskTurn } from './task-runner.ts'
+import { numberPartAt, numberPartBytes, rangeUnder } from './rows/keys.ts'
+import { firstRows, type RowChange, type WritableRows } from './rows/stored-rows.ts'
+import type { Runner, RunnerTurn } from './runner.ts'
 
 const queueEnd = rangeUnder(receiptPrefixes.queue).to
 /** A sweep waits this long for further receipts to expire, so that it needs few records of the log. */
 const sweepDelayMs = 10_000
-/** This is more than the commands that a leader can execute in one turn. */
+/** A step deletes more receipts than the commands of one turn can store. */
 const receiptsPerStep = 512
 
 /** Deletes expired receipts, the earliest first. It does nothing between two sweeps. */
-export class ReceiptSweeper implements TaskRunner {
+export class ReceiptSweeper implements Runner {
   readonly #rows: WritableRows
   /** The queue has no entry before this key. A scan from here passes none of the deleted entries. */
   #from = receiptPrefixes.queue
@@ -30,8 +30,8 @@ export class ReceiptSweeper implements TaskRunner {
     return this.#sweepsAt - date
   }
 
-  /** It takes one step even if other runners have filled the turn, so that it keeps up with any rate of commands. */
-  run(turn: TaskTurn): void {
+  /** A sweep takes one step even if other runners have filled the turn, so it keeps up with any rate of commands. */
+  run(turn: RunnerTurn): void {
     do {
       const next = turn.step(() => this.#sweep(turn.date))
       if (expiryOf(next) > turn.date) return this.#waitFor(next)

@@ -2,7 +2,7 @@
 
 /** Older work fades with this time constant, so that a burst does not count as a lasting load. */
 const memoryMs = 1_000
-/** Sending, writing and applying an outcome take several times as long as its rule, so this is near the capacity. */
+/** Sending, writing and applying a changeset take several times as long as its rule, so this is near the capacity. */
 const busyShare = 0.15
 
 /** The total time of the commands, and their recent share of all time. */

@@ -1,4 +1,4 @@
-// A request whose outcomes may need several records, because they are large or take long. Its caller gets one answer.
+// A request whose changesets may need several records, because they are large or take long. Its caller gets one answer.
 import { concatBytes, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import type { CommandResult } from '../../protocol/command-result.ts'
 import { pack, unpack } from '../../protocol/msgpack.ts'
@@ -30,18 +30,18 @@ export class SplitRequest {
     return readU64(this.request.proposal, commandOffset.serial) + this.position
   }
 
-  /** Returns a record of the same session and caller, with the outcomes of the next commands. */
-  nextRecord(outcomes: readonly Uint8Array[]): QueuedRequest {
+  /** Returns a record of the same session and caller, with the changesets of the next commands. */
+  nextRecord(changesets: readonly Uint8Array[]): QueuedRequest {
     const { request } = this
     const caller = request.proposal.subarray(commandHeaderBytes + commandsIn(request.proposal, 0).length)
-    const packed = pack(outcomes, commandHeaderBytes)
+    const packed = pack(changesets, commandHeaderBytes)
     const proposal = caller.length === 0 ? packed : concatBytes([packed, caller])
     proposal.set(request.proposal.subarray(0, commandHeaderBytes))
     writeU32(proposal, recordOffset.length, proposal.length)
-    writeU16(proposal, commandOffset.count, outcomes.length)
+    writeU16(proposal, commandOffset.count, changesets.length)
     writeU64(proposal, commandOffset.serial, this.serial)
-    this.position += outcomes.length
-    const isWhole = outcomes.length === this.commands.length
+    this.position += changesets.length
+    const isWhole = changesets.length === this.commands.length
     return { ...request, proposal, done: isWhole ? request.done : result => this.#onResult(result) }
   }
 

@@ -6,7 +6,9 @@
 //
 // Each user has a list of its own, chosen from the queues that it may see. With one list for all users, the queues of
 // one tenant would displace those of another, who could also tell from that how many there are.
+
 import type { Env } from '../../base/env.ts'
+import { turnMs } from '../../base/follow-ups.ts'
 import { inTurns } from '../../base/in-turns.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { QueueStats } from '../../queue/store/job-listing.ts'
@@ -30,7 +32,7 @@ export interface QueueSelection {
 }
 
 const noJobs: QueueStats = { waiting: 0, delayed: 0, active: 0, dead: 0, oldestWaitingMs: 0, paused: false }
-const pace = { turnMs: 4, stepsPerLook: 64 }
+const pace = { turnMs, stepsPerLook: 64 }
 
 /** Remembers which queues the metrics of a node list for each user. */
 export class ListedQueues {

@@ -1,4 +1,5 @@
 // Queries of an application's machine, which answers each one synchronously.
+
 import { AssertionError } from '../../base/assert.ts'
 import { isBytes } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
@@ -6,18 +7,19 @@ import { isError, StrettoError } from '../../base/errors.ts'
 import { soon } from '../../base/follow-ups.ts'
 import { textOfThrown } from '../../base/message-text.ts'
 import type { Source } from '../state-machine.ts'
-import { invalidText, StateFault } from './command-execution.ts'
+import { invalidText } from './command-execution.ts'
+import { InterruptedRead } from './incomplete-read.ts'
 
 /** The answer, or why there is none. */
 export type QueryAnswer = Uint8Array | Error
 
-/** @throws AssertionError; StateFault if the answer needs another turn */
+/** @throws AssertionError; InterruptedRead if the answer needs another turn */
 export function answerOf(query: () => Uint8Array): QueryAnswer {
   try {
     const answer = query()
     return isBytes(answer) ? answer : new StrettoError('BAD_REQUEST', invalidText('query', answer))
   } catch (cause) {
-    if (cause instanceof AssertionError || cause instanceof StateFault) throw cause
+    if (cause instanceof AssertionError || cause instanceof InterruptedRead) throw cause
     if (cause instanceof StrettoError) return cause
     return new StrettoError('BAD_REQUEST', textOfThrown(cause) || 'the machine rejected the query', { cause })
   }

@@ -15,7 +15,7 @@ interface TableMachineOptions {
 
 export const tableMachineDefaults: TableMachineOptions = { memtableBytesMax: 33_554_432 }
 
-export interface TableStateMachine extends StateMachine {
+export interface AdaptedTableMachine extends StateMachine {
   /** 1 at the beginning, and one more after each executed command. */
   readonly revision: number
   /** Reads the current rows. @throws StrettoError if one cannot be read */
@@ -28,11 +28,11 @@ export function fromTableMachine(
   store: RowStore,
   env: Env,
   options = tableMachineDefaults
-): TableStateMachine {
+): AdaptedTableMachine {
   return new TableMachineAdapter(machine, store, env, options)
 }
 
-class TableMachineAdapter extends TableState implements TableStateMachine {
+class TableMachineAdapter extends TableState implements AdaptedTableMachine {
   readonly #machine: TableMachine
   readonly #execution: CommandExecution
 
@@ -42,7 +42,7 @@ class TableMachineAdapter extends TableState implements TableStateMachine {
     this.#machine = machine
     const target = {
       apply: (command: Uint8Array, context: Parameters<TableMachine['apply']>[2]) =>
-        rows.change(() => checkedAnswer(machine.apply(command, rows.table, context))),
+        rows.change(() => checkedAnswer(machine.apply(command, rows.writable, context))),
       takeDigest: () => rows.takeDigest()
     }
     this.#execution = new CommandExecution(target, env, reportBug)

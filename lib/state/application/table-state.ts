@@ -1,4 +1,5 @@
 // What all machines with an application's rows share: the state in sorted tables, its flushes, snapshots and repair.
+
 import type { Done, EagerDone, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { MachineMark } from '../../base/machine-mark.ts'
@@ -12,9 +13,10 @@ import { TableErasure } from '../../storage/rows/table-erasure.ts'
 import type { SnapshotSink, SnapshotSource } from '../../storage/snapshot.ts'
 import type { CommandBatch, Outcomes, Source, StateMachine } from '../state-machine.ts'
 import type { ChangedRows } from './changed-rows.ts'
-import { checkCommands, StateFault } from './command-execution.ts'
+import { checkCommands } from './command-execution.ts'
+import { InterruptedRead } from './incomplete-read.ts'
 import { answerOf, pagesOf, type QueryAnswer, sendAnswer } from './machine-query.ts'
-import { MachineTable } from './machine-table.ts'
+import { StoredTable } from './stored-table.ts'
 import type { TableView } from './table-machine.ts'
 
 /** A `StateMachine` on sorted tables. A subclass decides what commands and queries mean. */
@@ -25,7 +27,7 @@ export abstract class TableState implements StateMachine {
   /** 1 at the beginning, and one more after each executed command. */
   abstract revision: number
   readonly erasure: TableErasure
-  protected readonly table: MachineTable
+  protected readonly table: StoredTable
   readonly #store: RowStore
   readonly #env: Env
   readonly #state: DurableState
@@ -34,7 +36,7 @@ export abstract class TableState implements StateMachine {
 
   constructor(store: RowStore, env: Env, memtableBytesMax: number, mark: MachineMark = {}) {
     this.#stateOwner = { isApplication: true, ...mark }
-    this.table = new MachineTable(store)
+    this.table = new StoredTable(store)
     this.erasure = new TableErasure(store)
     this.#store = store
     this.#env = env
@@ -55,10 +57,10 @@ export abstract class TableState implements StateMachine {
     return this.reading(() => query(this.table.view), Number.POSITIVE_INFINITY)
   }
 
-  /** See `MachineTable.read`. */
-  reading<Answer>(query: () => Answer, turn: number): Answer {
+  /** See `StoredTable.read`. */
+  reading<Answer>(query: () => Answer, interruptions: number): Answer {
     if (!this.#isOpen) throw new StrettoError('STOPPED', 'the state is not open', { fate: 'not-applied' })
-    return this.table.read(query, turn)
+    return this.table.read(query, interruptions)
   }
 
   get fileActivity(): FileActivity {
@@ -147,13 +149,13 @@ export abstract class TableState implements StateMachine {
     this.#state.close(done)
   }
 
-  #answerInTurns(request: Uint8Array, time: number, then: (answer: QueryAnswer) => void, turn = 0): void {
+  #answerInTurns(request: Uint8Array, time: number, then: (answer: QueryAnswer) => void, interruptions = 0): void {
     let answer: QueryAnswer
     try {
-      answer = answerOf(() => this.reading(() => this.answer(request, time), turn))
+      answer = answerOf(() => this.reading(() => this.answer(request, time), interruptions))
     } catch (error) {
-      if (!(error instanceof StateFault)) throw error
-      return this.#env.defer(() => this.#answerInTurns(request, time, then, turn + 1))
+      if (!(error instanceof InterruptedRead)) throw error
+      return this.#env.defer(() => this.#answerInTurns(request, time, then, interruptions + 1))
     }
     then(answer)
   }

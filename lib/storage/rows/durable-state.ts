@@ -3,9 +3,11 @@
 //
 // A flush writes a frozen memtable and the sidecar in one atomic batch, so that a crash leaves exactly the state of the
 // last flush. The batch is built over several turns, in which further commands change the next memtable.
+
 import { assert } from '../../base/assert.ts'
 import type { Done, EagerDone, Env } from '../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
+import { turnMs } from '../../base/follow-ups.ts'
 import { inTurns } from '../../base/in-turns.ts'
 import { machineMismatch } from '../../base/machine-mark.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
@@ -29,7 +31,7 @@ import { takeSnapshot } from './snapshot-source.ts'
  * read often, because a single row can list hundreds of changes.
  */
 const pace = { turnMs: 0.5, restMs: 2, stepsPerLook: 2 } as const
-const offlinePace = { turnMs: 4, stepsPerLook: 16 } as const
+const offlinePace = { turnMs, stepsPerLook: 16 } as const
 /** If turn and pause take this long, the process has little CPU time, and the flush continues without pauses. */
 const restedMsMax = 50
 

@@ -132,7 +132,7 @@ export class Callers {
       draws.reached.add('a cancelled call')
     } else if (result.answer === null) {
       assert.ok(draws.has('evicted sessions'), 'the leader foresees which commands the sessions skip')
-      draws.reached.add('an outdated outcome')
+      draws.reached.add('an outdated changeset')
     } else {
       assert.ok(record.time <= request.deadline, 'a late call does not run')
       const value = resultOf(result)

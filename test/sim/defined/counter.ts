@@ -1,4 +1,4 @@
-// A counter as a defined machine. Each command depends on the one before it, so any outcome on a wrong state shows.
+// A counter as a defined machine. Each command depends on the one before it, so any changeset on a wrong state shows.
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { defineMachine, effect, table, timer } from '../../../lib/machine/machine.ts'
 import { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'

@@ -7,7 +7,7 @@ const seconds = 60
 
 /**
  * Another client calls once a second. The caller of a slow command repeats it every two seconds. With `isKilled`, a
- * health check replaces the blocked process, so the outcome is always lost. Otherwise it may commit late.
+ * health check replaces the blocked process, so the changeset is always lost. Otherwise it may commit late.
  */
 export async function surviveSlowRule(kind: 'timer' | 'command', { isKilled = false } = {}): Promise<void> {
   const report = (): void => {

@@ -1,8 +1,8 @@
 // Tells a node which indexes its applied state can serve, so that it can decide about readiness and leadership.
-import { asStrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors.ts'
 import type { MachineIndexes, TableIndexDeclaration } from '../../../state/machine-indexes.ts'
 import type { MachineHost } from '../host.ts'
-import type { AppliedRows, StoredRows } from '../stored-rows.ts'
+import type { AppliedRows, StoredRows } from '../rows/stored-rows.ts'
 import { readStoredIndexes, readValidIndex, storedIndexesMax } from './stored-indexes.ts'
 
 export function appliedIndexes(host: MachineHost, applied: AppliedRows): MachineIndexes {
@@ -10,8 +10,8 @@ export function appliedIndexes(host: MachineHost, applied: AppliedRows): Machine
     try {
       return applied.reading(() => describe(applied.rows), Number.POSITIVE_INFINITY)
     } catch (error) {
-      asStrettoError(error)
-      return ifUnreadable
+      if (error instanceof StrettoError) return ifUnreadable
+      throw error
     }
   }
   return {

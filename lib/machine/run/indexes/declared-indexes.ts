@@ -6,7 +6,7 @@ import { IndexShape } from './index-shape.ts'
 import { storedIndexesMax } from './stored-indexes.ts'
 
 export interface ReleaseIndex extends TableIndexDeclaration {
-  /** Its name under `by`. */
+  /** The name of the index under `by`. */
   readonly member: string
   readonly shape: IndexShape
 }

@@ -1,9 +1,9 @@
 // The stored indexes as a leader sees them. Only its executor changes them, so it reads them once.
 //
-// The invariant: an outcome renews the stamp only together with all changes of the catalog so far. So no replica ever
+// The invariant: a changeset renews the stamp only together with all changes of the catalog so far. So no replica ever
 // takes an index for ready that this leader has found invalid, or has stopped maintaining.
 import { packValue } from '../../values.ts'
-import type { RowChange, StoredRows } from '../stored-rows.ts'
+import type { RowChange, StoredRows } from '../rows/stored-rows.ts'
 import { IndexShape } from './index-shape.ts'
 import {
   areIndexesValid,
@@ -22,11 +22,11 @@ export interface CatalogIndex extends StoredIndex {
 
 const none: readonly CatalogIndex[] = []
 
-/** Has all stored indexes, including those that the release of the leader does not declare. */
+/** The catalog has all stored indexes, including those that the release of the leader does not declare. */
 export class IndexCatalog {
   readonly #indexes = new Map<string, CatalogIndex>()
   readonly #maintained = new Map<string, readonly CatalogIndex[]>()
-  /** The definitions of the indexes whose changes are in no outcome yet. */
+  /** The definitions of the indexes whose changes are in no changeset yet. */
   readonly #changed = new Set<string>()
 
   get all(): CatalogIndex[] {
@@ -58,7 +58,7 @@ export class IndexCatalog {
     }
   }
 
-  /** Adds nothing if all numbers are in use. */
+  /** Adds an index under the lowest free number, unless all numbers are in use. */
   add(definition: string, state: 'building' | 'ready'): void {
     const taken = new Set(this.all.map(({ number }) => number))
     let number = 0
@@ -82,13 +82,13 @@ export class IndexCatalog {
     )
   }
 
-  /** Call it when a dropped index has no entries left. */
+  /** Removes a dropped index that has no entries left. */
   remove({ definition }: StoredIndex): void {
     this.#indexes.delete(definition)
     this.#changed.add(definition)
   }
 
-  /** Adds its changes and the stamp to those of a successful outcome. Without indexes, it adds nothing. */
+  /** Adds the catalog's changes and the stamp to a successful changeset. Without indexes, there are none. */
   complete(changes: readonly RowChange[], revision: number): readonly RowChange[] {
     if (this.#indexes.size === 0 && !this.hasChanges) return changes
     const all = [...changes, { key: stampKey, value: this.#indexes.size === 0 ? null : packValue(revision) }]
@@ -98,7 +98,7 @@ export class IndexCatalog {
     return all
   }
 
-  /** Returns the error for a rule whose entries do not fit into its outcome. It names the largest index. */
+  /** Returns the error for a rule whose entries do not fit into its changeset. It names the largest index. */
   sizeError(changedKeys: readonly string[]): RangeError {
     const shares = this.all.map(({ definition, prefix }) => ({
       definition,

@@ -8,19 +8,19 @@ import { parseCount, rejectUnknownOptions } from '../../../client/options.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import type { RowKey } from '../../definition.ts'
 import type { PageOfRows, RowPaging } from '../../index-types.ts'
-import type { StoredRange } from '../keys.ts'
-import type { PendingRows } from '../pending-rows.ts'
-import { type DecodedRow, listSelected, pageSelected, type SelectedRows, scanSelected } from '../row-pages.ts'
-import { firstRows, type StoredRow, type StoredRows } from '../stored-rows.ts'
+import type { StoredRange } from '../rows/keys.ts'
+import type { PendingRows } from '../rows/pending-rows.ts'
+import { type DecodedRow, listSelected, pageSelected, type SelectedRows, scanSelected } from '../rows/row-pages.ts'
+import { firstRows, type StoredRow, type StoredRows } from '../rows/stored-rows.ts'
 import type { ReleaseIndex } from './declared-indexes.ts'
 import { beginningWith, type RowIndexSelection } from './index-shape.ts'
 import { entriesPrefix, entryValueFor, readValidIndex, rowKeyOfEntry, type StoredIndex } from './stored-indexes.ts'
 
 interface IndexRunParts {
   readonly source: StoredRows
-  /** Null in a query. */
+  /** The rows that a rule writes; null in a query. */
   readonly pending: PendingRows | null
-  /** Takes the stored prefix of a table, and an encoded key. */
+  /** Reads a row by the stored prefix of its table and its encoded key. */
   readonly readRow: (table: string, key: string) => DecodedRow
   /** Throws the error, and fails the run even if the function catches it. */
   readonly abort: (error: Error) => never
@@ -83,7 +83,7 @@ export class IndexRun {
     return count
   }
 
-  /** Call it before the row changes. A refused value changes nothing, so the rule may catch that error. */
+  /** Moves the entries of a row that is about to change. A refused value changes nothing, so a rule may go on. */
   onWrite(write: RowWrite): void {
     const { table, key, before, after, declared } = write
     const pending = this.#parts.pending!
@@ -104,7 +104,7 @@ export class IndexRun {
     this.#uniqueWrites.set(table + key, earlier === undefined ? write : { ...earlier, after })
   }
 
-  /** It runs at the end of a rule, which can thus swap values. */
+  /** Uniqueness is checked at the end of a rule, which can thus swap values. */
   checkUnique(): void {
     for (const write of this.#uniqueWrites?.values() ?? []) {
       const index = write.declared.find(each => each.isUnique && this.#isNewDuplicate(each, write))

@@ -9,7 +9,7 @@ import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { machineNamePattern } from '../../define.ts'
 import { areStoredFields, pathOfField } from '../../index-fields.ts'
 import { equalTrees, isContainerTree, treeAt, treeOf, valueOfTree } from '../../values.ts'
-import { commonRange, decodeRowKey, type StoredRange, tablePrefix } from '../keys.ts'
+import { commonRange, decodeRowKey, type StoredRange, tablePrefix } from '../rows/keys.ts'
 import { flipBits, indexPart, nullPart, sortedBytesMax, wholeEnd } from './index-parts.ts'
 
 const operators = ['gt', 'gte', 'lt', 'lte', 'startsWith'] as const
@@ -26,13 +26,13 @@ interface Field {
   readonly read: (key: string, row: MsgpackValue) => MsgpackValue
 }
 
-/** Its methods take the encoded key and the stored tree of a row, and so run no getter of the application. */
+/** A shape reads the encoded key and the stored tree of a row, and so runs no getter of the application. */
 export class IndexShape {
   readonly definition: string
   /** The stored prefix of the table. */
   readonly table: string
   readonly fieldNames: readonly string[]
-  /** A later release may store or declare definitions with further syntax. */
+  /** False for a definition with further syntax, which a later release may store or declare. */
   readonly isKnown: boolean
   readonly #fields: readonly Field[]
 
@@ -51,7 +51,7 @@ export class IndexShape {
     return parts
   }
 
-  /** As in SQL, such a row is no duplicate of any other. */
+  /** As in SQL, a row with a null field is no duplicate of any other. */
   hasNull(key: string, row: MsgpackValue): boolean {
     return this.#fields.some(field => indexPart(scalarOf(field.read(key, row))) === nullPart)
   }

@@ -1,13 +1,13 @@
-// The stored forms of indexes. They are ordinary changes of outcomes, so any release applies, copies and restores them.
+// The stored forms of indexes. They are ordinary changes of changesets, so any release applies, copies and restores them.
 //
 //   id definition         the value [number, state, position at which the work continues, rows or entries done]
 //   ie number position    an entry; its value is a u16, the length of the row's key with which the position ends
 //   is                    the stamp: the revision up to which all leaders have maintained all indexes
 //
-// Each successful outcome renews the stamp. A leader of 0.8.0 does not, so its first write makes all indexes invalid.
+// Each successful changeset renews the stamp. A leader of 0.8.0 does not, so its first write makes all indexes invalid.
 import { packValue, unpackValue } from '../../values.ts'
-import { decodeRowKey, encodeRowKey, keySpace, rangeUnder } from '../keys.ts'
-import type { RowChange, StoredRow, StoredRows } from '../stored-rows.ts'
+import { decodeRowKey, encodeRowKey, keySpace, rangeUnder } from '../rows/keys.ts'
+import type { RowChange, StoredRow, StoredRows } from '../rows/stored-rows.ts'
 
 export interface StoredIndex {
   readonly definition: string
@@ -23,7 +23,7 @@ export const storedIndexesMax = 256
 export const stampKey = `${keySpace.index}s`
 /**
  * This key is never stored. `withIndexValidity` gives it a value while the stamp is current. A live query thus depends
- * on the validity of the indexes, and not on the stamp, which changes with every outcome.
+ * on the validity of the indexes, and not on the stamp, which changes with every changeset.
  */
 export const validityKey = `${keySpace.index}v`
 const definitionSpace = `${keySpace.index}d`

@@ -14,7 +14,7 @@ export async function scenario(): Promise<void> {
     await scene.elect()
     const counts = await scene.end(addInBursts(scene, 6, 200))
     const { outdated, commands } = scene.recorder.history
-    check(outdated > 0 && counts.length > 0, 'IL1', () => `${outdated} outdated outcomes, ${counts.length} results`)
+    check(outdated > 0 && counts.length > 0, 'IL1', () => `${outdated} outdated changesets, ${counts.length} results`)
     const count = await scene.end(scene.connect().call.add({ id: 'last' }))
     check(count === commands.size, 'IE1', () => `${commands.size} commands have counted to ${count}`)
     await scene.finish()

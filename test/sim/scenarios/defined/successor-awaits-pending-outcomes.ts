@@ -1,4 +1,4 @@
-// After a transfer under load, the successor has unapplied outcomes in its log. It must not run rules yet.
+// After a transfer under load, the successor has unapplied changesets in its log. It must not run rules yet.
 import { check } from '../../../../lib/sim/oracle/violation.ts'
 import { DefinedScenario } from '../../../helpers/sim/defined-scenario.ts'
 import { addInBursts, counter } from '../../defined/counter.ts'

@@ -6,13 +6,13 @@
 //
 // The steps go through the failed tasks in the order of their due dates, which a further failure does not change. They
 // stop at the task that was the last at the first step. So a retry visits each task once, and ends under any load.
-import { refuseInput } from '../../base/errors.ts'
-import { type RetryStep, retriedKeysMax, type TaskRetry } from '../administration.ts'
-import type { RowKey } from '../definition.ts'
+import { refuseInput } from '../../../base/errors.ts'
+import { type RetryStep, retriedKeysMax, type TaskRetry } from '../../administration.ts'
+import type { RowKey } from '../../definition.ts'
+import { encodeRowKey, keySpace, rangeUnder, type StoredRange } from '../rows/keys.ts'
+import { firstRows, type StoredRows, type WritableRows } from '../rows/stored-rows.ts'
 import { endRest } from './attempt-records.ts'
-import { encodeRowKey, keySpace, rangeUnder, type StoredRange } from './keys.ts'
-import { firstRows, type StoredRows, type WritableRows } from './stored-rows.ts'
-import { parseTaskEntry, postponedTask, putTask, readTask, type Task } from './tasks.ts'
+import { parseTaskEntry, postponedTask, putTask, readTask, type Task } from './stored-tasks.ts'
 
 /** A step writes up to three times this much: a key occurs in three rows, and a character can take three bytes. */
 const stepLengthWanted = 65_536

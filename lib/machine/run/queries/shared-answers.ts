@@ -5,10 +5,10 @@
 //
 // An answer is kept only while it has viewers, and a change of a row that it has read invalidates all of them. A kept
 // answer is therefore always that of the current revision. It reaches a viewer only through a new run of the check.
-import { keyText } from '../../protocol/kv/key-text.ts'
-import type { WatcherIndex } from '../../state/kv/watch/watcher-index.ts'
-import type { MachineFunction } from '../definition.ts'
-import type { StoredRange } from './keys.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
+import type { WatcherIndex } from '../../../state/kv/watch/watcher-index.ts'
+import type { MachineFunction } from '../../definition.ts'
+import type { StoredRange } from '../rows/keys.ts'
 
 /** Returns the current answer of a shared function for a packed input, and calls `compute` only if none is kept. */
 export type ShareAnswer = (run: MachineFunction, input: Uint8Array, compute: () => Uint8Array) => Uint8Array
@@ -47,7 +47,7 @@ export class SharedAnswers<Query> {
     return answer.bytes
   }
 
-  /** Call it when the query is invalidated, has failed or has ended. */
+  /** Frees the answer of a query that is invalidated, has failed or has ended. */
   release(query: Query): void {
     const answer = this.#byQuery.get(query)
     if (answer === undefined) return

@@ -3,16 +3,18 @@
 // A run of a query records the keys and ranges that it reads. The query runs again only when one of them has changed
 // and a subscriber can take the answer. Equal calls share their runs. After each turn, live queries rest for as long as
 // it took, so that many changes cause one run, and commands keep at least half of the time.
-import { equalBytes } from '../../base/bytes.ts'
-import type { Cancel, Env } from '../../base/env.ts'
-import { asStrettoError, type StrettoError } from '../../base/errors.ts'
-import { keyText } from '../../protocol/kv/key-text.ts'
-import { StateFault } from '../../state/application/command-execution.ts'
-import { WatcherIndex } from '../../state/kv/watch/watcher-index.ts'
-import type { WatchFeed, WatchSink } from '../../state/watch-feed.ts'
-import type { StoredRange } from './keys.ts'
+
+import { equalBytes } from '../../../base/bytes.ts'
+import type { Cancel, Env } from '../../../base/env.ts'
+import { asStrettoError, type StrettoError } from '../../../base/errors.ts'
+import { turnMs } from '../../../base/follow-ups.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
+import { InterruptedRead } from '../../../state/application/incomplete-read.ts'
+import { WatcherIndex } from '../../../state/kv/watch/watcher-index.ts'
+import type { WatchFeed, WatchSink } from '../../../state/watch-feed.ts'
+import type { StoredRange } from '../rows/keys.ts'
+import type { AppliedRows, StoredRows } from '../rows/stored-rows.ts'
 import { type ReadDependency, type ShareAnswer, SharedAnswers } from './shared-answers.ts'
-import type { AppliedRows, StoredRows } from './stored-rows.ts'
 
 interface LiveQueriesParts {
   readonly env: Env
@@ -21,7 +23,8 @@ interface LiveQueriesParts {
   readonly reply: (call: Uint8Array, rows: StoredRows, share: ShareAnswer) => Uint8Array
 }
 
-interface SharedQuery {
+/** A query with one input, and all its subscribers. */
+interface LiveCall {
   readonly call: Uint8Array
   readonly subscribers: Set<Subscriber>
   /** What the last run has read; null if that has changed since then. */
@@ -30,7 +33,7 @@ interface SharedQuery {
   interruptions: number
 }
 
-type Dependency = ReadDependency<SharedQuery>
+type Dependency = ReadDependency<LiveCall>
 
 interface Subscriber {
   readonly number: number
@@ -38,22 +41,21 @@ interface Subscriber {
   readonly feed: WatchFeed
   /** All subscribers of its connection, by their numbers. */
   readonly siblings: Map<number, Subscriber>
-  readonly query: SharedQuery
+  readonly query: LiveCall
   credit: number
   sent: Uint8Array | null
 }
 
-const turnMs = 4
 const restMsMin = 5
 
 /** The live queries of all connections. */
 export class LiveQueries {
   readonly #parts: LiveQueriesParts
-  readonly #queries = new Map<string, SharedQuery>()
+  readonly #queries = new Map<string, LiveCall>()
   readonly #index = new WatcherIndex<Dependency>()
   readonly #sharedAnswers = new SharedAnswers(this.#index)
   /** The queries that may have something to send, the longest waiting first. */
-  readonly #due = new Set<SharedQuery>()
+  readonly #due = new Set<LiveCall>()
   #timer: Cancel | null = null
   #restsUntil = 0
 
@@ -68,7 +70,7 @@ export class LiveQueries {
     for (const { queries } of affected) for (const query of queries) this.#invalidate(query)
   }
 
-  /** The code or the version has changed. */
+  /** Runs all queries again, because the code or the version has changed. */
   readonly invalidateAll = (): void => {
     for (const query of this.#queries.values()) this.#invalidate(query)
   }
@@ -99,7 +101,7 @@ export class LiveQueries {
       },
       end: number => {
         const subscriber = subscribers.get(number)
-        if (subscribers.delete(number)) this.#unsubscribe(subscriber!)
+        if (subscriber !== undefined) this.#unsubscribe(subscriber)
       },
       drained: () => {
         for (const { query } of subscribers.values()) this.#schedule(query)
@@ -111,7 +113,7 @@ export class LiveQueries {
     return feed
   }
 
-  #queryOf(call: Uint8Array): SharedQuery {
+  #queryOf(call: Uint8Array): LiveCall {
     const id = keyText(call)
     if (!this.#queries.has(id))
       this.#queries.set(id, {
@@ -125,25 +127,26 @@ export class LiveQueries {
   }
 
   #unsubscribe(subscriber: Subscriber): void {
-    const { query } = subscriber
+    const { number, siblings, query } = subscriber
+    siblings.delete(number)
     query.subscribers.delete(subscriber)
     if (query.subscribers.size > 0) return
     this.#dropReads(query)
     this.#queries.delete(keyText(query.call))
   }
 
-  #invalidate(query: SharedQuery): void {
+  #invalidate(query: LiveCall): void {
     this.#dropReads(query)
     this.#schedule(query)
   }
 
-  #dropReads(query: SharedQuery): void {
+  #dropReads(query: LiveCall): void {
     for (const read of query.reads ?? []) this.#index.delete(read)
     query.reads = null
     this.#sharedAnswers.release(query)
   }
 
-  #schedule(query: SharedQuery): void {
+  #schedule(query: LiveCall): void {
     const { env } = this.#parts
     this.#due.add(query)
     this.#timer ??= env.after(Math.max(0, this.#restsUntil - env.now()), () => this.#turn())
@@ -163,7 +166,7 @@ export class LiveQueries {
     if (next !== undefined) this.#schedule(next)
   }
 
-  #update(query: SharedQuery): void {
+  #update(query: LiveCall): void {
     try {
       for (const subscriber of query.subscribers) {
         if (subscriber.credit <= 0 || !subscriber.sink.open) continue
@@ -178,12 +181,13 @@ export class LiveQueries {
     } catch (error) {
       // A shared function may have caught the error of a read, so no other query must get its answer.
       this.#dropReads(query)
-      if (error instanceof StateFault) this.#due.add(query)
+      query.interruptions++
+      if (error instanceof InterruptedRead) this.#due.add(query)
       else this.#fail(query, asStrettoError(error))
     }
   }
 
-  #run(query: SharedQuery): void {
+  #run(query: LiveCall): void {
     const { applied } = this.#parts
     const reads: Dependency[] = []
     const queries = [query]
@@ -196,14 +200,14 @@ export class LiveQueries {
         ranges: reads.splice(ownReads)
       }))
     }
-    const reply = applied.reading(() => this.#parts.reply(query.call, rows, share), query.interruptions++)
+    const reply = applied.reading(() => this.#parts.reply(query.call, rows, share), query.interruptions)
     if (query.reply === null || !equalBytes(reply, query.reply)) query.reply = reply
     query.interruptions = 0
     query.reads = reads
     for (const read of reads) this.#index.add(read)
   }
 
-  #fail({ subscribers }: SharedQuery, error: StrettoError): void {
+  #fail({ subscribers }: LiveCall, error: StrettoError): void {
     for (const { number, feed, sink } of subscribers) {
       feed.end(number)
       sink.ended(number, error)

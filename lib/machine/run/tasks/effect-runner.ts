@@ -1,23 +1,23 @@
 // Calls the handlers of effects on the leader, at least once for each.
 //
-// It takes effects only from the applied rows, so each is committed. Each name has its own slots, so a service that
+// The runner takes effects only from the applied rows, so each is committed. Each name has its own slots, so a service that
 // hangs delays no other. An attempt keeps its slot until its end is applied. Effects therefore stop when commits stop,
 // and a successor repeats at most one attempt for each slot, which `attempt-policy.ts` relies on.
-import type { Cancel } from '../../base/env.ts'
-import type { ExecutionTerms } from '../../state/executor.ts'
+import type { Cancel } from '../../../base/env.ts'
+import type { ExecutionTerms } from '../../../state/executor.ts'
+import { slowRunMs } from '../circuit-breaker.ts'
+import { keySpace, rangeUnder, taskGroupOf } from '../rows/keys.ts'
+import { type Runner, type RunnerParts, type RunnerTurn, restWithoutSpaceMs } from '../runner.ts'
 import { lostAttemptText } from './attempt-policy.ts'
 import type { Attempts } from './attempts.ts'
-import { slowRunMs } from './circuit-breaker.ts'
 import { type EndedAttempt, storeEffectEnd } from './effect-ends.ts'
 import { callHandler, type HandlerCall, type HandlerResult } from './handler-call.ts'
-import { keySpace, rangeUnder, taskGroupOf } from './keys.ts'
-import { restWithoutSpaceMs, type TaskRunner, type TaskRunnerParts, type TaskTurn } from './task-runner.ts'
-import { parseTaskEntry, readTask, type Task, taskGroupIn } from './tasks.ts'
+import { parseTaskEntry, readTask, type Task, taskGroupIn } from './stored-tasks.ts'
 
 /** The node needs a moment to notice that a slow handler has deposed it. */
 const restAfterSlowRunMs = 100
 
-/** The effects of one name. It outlasts a hot reload, even one that removes the name. */
+/** The effects of one name. A queue outlasts a hot reload, even one that removes the name. */
 interface EffectQueue {
   readonly name: string
   readonly group: string
@@ -35,9 +35,9 @@ interface DueEffect {
   readonly current: Task
 }
 
-/** An attempt is waiting, running, ended and then recorded. */
-export class EffectRunner implements TaskRunner {
-  readonly #parts: TaskRunnerParts
+/** Moves each attempt through four stages: waiting, running, ended and recorded. */
+export class EffectRunner implements Runner {
+  readonly #parts: RunnerParts
   readonly #attempts: Attempts
   readonly #queues = new Map<string, EffectQueue>()
   readonly #waiting: { readonly call: HandlerCall; readonly revision: number }[] = []
@@ -46,7 +46,7 @@ export class EffectRunner implements TaskRunner {
   readonly #recorded: { readonly task: Task; readonly revision: number }[] = []
   #isBeginning = false
 
-  constructor(parts: TaskRunnerParts, attempts: Attempts) {
+  constructor(parts: RunnerParts, attempts: Attempts) {
     this.#parts = parts
     this.#attempts = attempts
     this.onReload()
@@ -64,7 +64,7 @@ export class EffectRunner implements TaskRunner {
     }
   }
 
-  /** The entry has been added to a queue of tasks, and that is applied. */
+  /** An applied changeset has added this entry to a queue of tasks. */
   onQueued(entry: string): void {
     const queue = this.#queues.get(taskGroupIn(entry))
     if (queue !== undefined) queue.runAt = 0
@@ -86,7 +86,7 @@ export class EffectRunner implements TaskRunner {
     return waitMs
   }
 
-  run(turn: TaskTurn): void {
+  run(turn: RunnerTurn): void {
     const due = [...this.#queues.values()].filter(queue => this.#waitMsOf(queue, turn) <= 0)
     while (this.#ended.length > 0 && !turn.isOver()) {
       storeEffectEnd(this.#parts, this.#ended[0]!, turn)
@@ -121,7 +121,7 @@ export class EffectRunner implements TaskRunner {
     return Math.max(runAt - date, spaceMs, this.#attempts.waitMs(group, date))
   }
 
-  #fillSlots(queue: EffectQueue, turn: TaskTurn): void {
+  #fillSlots(queue: EffectQueue, turn: RunnerTurn): void {
     const { due, runAt } = turn.step(() => this.#findDue(queue, turn.date))
     for (const effect of due) {
       const mayContinue = this.#take(effect, queue, turn)
@@ -150,9 +150,9 @@ export class EffectRunner implements TaskRunner {
   }
 
   /** Gives the effect a slot, unless it must wait. Returns whether further effects of its name may follow now. */
-  #take({ call, current }: DueEffect, queue: EffectQueue, turn: TaskTurn): boolean {
+  #take({ call, current }: DueEffect, queue: EffectQueue, turn: RunnerTurn): boolean {
     const { key, failures, lastError } = call.task
-    // Its last attempt was lost, or this release allows fewer attempts than an earlier one.
+    // The last attempt of the effect was lost, or this release allows fewer attempts than an earlier one.
     if (failures >= call.settings.attemptsMax) {
       queue.slots.add(key)
       this.#end(call, { ok: false, cause: lastError === lostAttemptText ? 'lost' : 'threw', error: lastError! })
@@ -186,7 +186,8 @@ export class EffectRunner implements TaskRunner {
   }
 
   readonly #beginNext = (): void => {
-    const blockedMs = this.#mayBegin ? this.#begin(this.#waiting.shift()!.call) : 0
+    let blockedMs = 0
+    if (this.#mayBegin) blockedMs = this.#begin(this.#waiting.shift()!.call)
     this.#isBeginning = false
     this.#beginSoon(blockedMs)
   }

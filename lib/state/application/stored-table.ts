@@ -1,4 +1,5 @@
 // The rows of an application's machine, as its methods see them: changes in memory over the rows on disk.
+
 import { copyPooled, isBytes, ownCopy } from '../../base/bytes.ts'
 import { isDataLoss } from '../../base/data-loss.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
@@ -9,7 +10,7 @@ import { crcBytes, entryKey } from '../../storage/rows/row-format.ts'
 import type { RowStore } from '../../storage/rows/row-store.ts'
 import { mixHash } from '../state-hash.ts'
 import { type ChangedRow, ChangedRows } from './changed-rows.ts'
-import { StateFault } from './command-execution.ts'
+import { FailedRead, IncompleteRead, InterruptedRead } from './incomplete-read.ts'
 import { type RowForm, RowIterator } from './row-iterator.ts'
 import type { Table, TableRange, TableView } from './table-machine.ts'
 
@@ -22,9 +23,9 @@ const looksPerTurn = 64
 const growthPerTurn = 1 / 64
 
 /** Implements the `Table` and the `TableView` that a machine with tables receives. */
-export class MachineTable {
+export class StoredTable {
   /** The writable table that `apply` receives. */
-  readonly table: Table
+  readonly writable: Table
   /** The read-only view that `query` receives. */
   readonly view: TableView
   /** Why a read has failed, if data may be lost. */
@@ -47,9 +48,9 @@ export class MachineTable {
    * The first read of the current call that has failed: its result does not count, even if the machine
    * has caught the error.
    */
-  #fault: StateFault | null = null
-  /** The number of turns that the current command has taken. */
-  #turn = 0
+  #fault: IncompleteRead | null = null
+  /** How often the current command has been interrupted. */
+  #interruptions = 0
   /** The number of deleted rows that a range of the current call may skip in one turn. */
   #passedMax = 0
 
@@ -62,7 +63,7 @@ export class MachineTable {
     const get: TableView['get'] = key => this.#get(key)
     const range: TableView['range'] = options => this.#range(options)
     this.view = { get, range }
-    this.table = {
+    this.writable = {
       get,
       range,
       put: (key, value) => this.#put(key, bytesOf(value, 'a value', valueBytesMax)),
@@ -86,16 +87,16 @@ export class MachineTable {
     return digest
   }
 
-  /** The changes of `apply` remain if it returns. @throws StateFault */
+  /** The changes of `apply` remain if it returns. @throws IncompleteRead */
   change<Answer>(apply: () => Answer): Answer {
     const digest = this.#digest
     this.#active.begin()
     try {
-      const answer = this.#during('apply', apply, this.#turn)
-      this.#turn = 0
+      const answer = this.#during('apply', apply, this.#interruptions)
+      this.#interruptions = 0
       return answer
     } catch (error) {
-      this.#turn = error instanceof StateFault && error.error === null ? this.#turn + 1 : 0
+      this.#interruptions = error instanceof InterruptedRead ? this.#interruptions + 1 : 0
       // A range without the key may have been found empty.
       for (const key of this.#active.undo()) this.#emptyRanges.created(key, ++this.#created)
       this.#digest = digest
@@ -104,14 +105,14 @@ export class MachineTable {
   }
 
   /**
-   * Runs a query. `turn` is the number of turns that it has taken, or Infinity if it must finish in this one.
-   * @throws StrettoError if a row cannot be read; StateFault if the query needs another turn
+   * Runs a query. `interruptions` counts its interrupted runs, and is Infinity if it must finish in this turn.
+   * @throws StrettoError if a row cannot be read; InterruptedRead if the query needs another turn
    */
-  read<Answer>(query: () => Answer, turn: number): Answer {
+  read<Answer>(query: () => Answer, interruptions: number): Answer {
     try {
-      return this.#during('query', query, turn)
+      return this.#during('query', query, interruptions)
     } catch (error) {
-      throw error instanceof StateFault ? (error.error ?? error) : error
+      throw error instanceof FailedRead ? error.error : error
     }
   }
 
@@ -129,9 +130,9 @@ export class MachineTable {
     this.#memtables = [this.#active]
   }
 
-  #during<Answer>(use: 'apply' | 'query', call: () => Answer, turn: number): Answer {
+  #during<Answer>(use: 'apply' | 'query', call: () => Answer, interruptions: number): Answer {
     this.#use = use
-    this.#passedMax = looksPerTurn * this.#store.limits.passedPerLook * (1 + turn * growthPerTurn)
+    this.#passedMax = looksPerTurn * this.#store.limits.passedPerLook * (1 + interruptions * growthPerTurn)
     this.#fault = null
     try {
       const answer = call()
@@ -210,9 +211,9 @@ export class MachineTable {
     if (this.#use === null) throw new Error('the rows can be read only until apply or query returns')
   }
 
-  #failed(error: unknown): StateFault {
+  #failed(error: unknown): IncompleteRead {
     if (isDataLoss(error)) this.corruption ??= error
-    this.#fault ??= error instanceof StateFault ? error : new StateFault(asStrettoError(error))
+    this.#fault ??= error instanceof IncompleteRead ? error : new FailedRead(asStrettoError(error))
     return this.#fault
   }
 }

@@ -1,20 +1,20 @@
 // One call of the handler of an effect. It ends once: with a value, an error or its timeout.
-import { formatDuration } from '../../base/duration-text.ts'
-import type { Cancel, Env } from '../../base/env.ts'
-import { checkSize } from '../../protocol/kv/fields.ts'
-import type { EffectFailure } from '../definition.ts'
-import { nestingMax, packValue, sizeLimits, unpackValue } from '../values.ts'
-import type { FunctionMonitor } from './function-monitor.ts'
-import { decodeRowKey } from './keys.ts'
-import type { EffectSettings } from './release.ts'
-import { lastErrorOf, type Task } from './tasks.ts'
+import { formatDuration } from '../../../base/duration-text.ts'
+import type { Cancel, Env } from '../../../base/env.ts'
+import { checkSize } from '../../../protocol/kv/fields.ts'
+import type { EffectFailure } from '../../definition.ts'
+import { nestingMax, packValue, sizeLimits, unpackValue } from '../../values.ts'
+import type { FunctionMonitor } from '../function-monitor.ts'
+import type { EffectSettings } from '../release.ts'
+import { decodeRowKey } from '../rows/keys.ts'
+import { lastErrorOf, type Task } from './stored-tasks.ts'
 
 export interface HandlerCall {
   readonly task: Task
   readonly data: Uint8Array
   readonly settings: EffectSettings
   readonly monitor: FunctionMonitor
-  /** Otherwise the handler may return anything, and its value is dropped. */
+  /** Whether a rule gets the result. If none does, the handler may return anything, and its value is dropped. */
   readonly keepsResult: boolean
 }
 

@@ -1,16 +1,17 @@
 // The rows as a leader sees them: the changes that are not applied yet, over the applied rows.
 //
 // Changes are made in steps, such as one run of a rule. A step is kept or undone as a whole.
-import { assert } from '../../base/assert.ts'
-import { OrderedKeys } from '../../storage/rows/ordered-keys.ts'
+
+import { assert } from '../../../base/assert.ts'
+import { OrderedKeys } from '../../../storage/rows/ordered-keys.ts'
+import { sizeLimits } from '../../values.ts'
+import { IndexCatalog } from '../indexes/index-catalog.ts'
 import { DeletedRanges } from './deleted-ranges.ts'
-import { IndexCatalog } from './indexes/index-catalog.ts'
 import { keySpace, type StoredRange } from './keys.ts'
 import { type RowChange, type StoredRow, type StoredRows, scanOrdered, type WritableRows } from './stored-rows.ts'
 
-/** A record holds 1.5 MiB, of which earlier outcomes may take a part. */
-const stepBytesMax = 1_048_576
-/** The entries of indexes may use the rest, so that a new index seldom fails a rule that has fitted before. */
+const stepBytesMax = sizeLimits.rule.bytesMax
+/** Index entries may use the rest of a record, so that a new index seldom fails a rule that has fitted before. */
 const bytesWithEntriesMax = 1_400_000
 const changeOverheadBytes = 8
 
@@ -86,7 +87,12 @@ export class PendingRows implements WritableRows {
     if (this.#stepBytes <= stepBytesMax) return this.#countEntries(0)
     // A rule may catch the error, but a timer that is half stored must not commit.
     this.#stepBytes = Number.POSITIVE_INFINITY
-    throw new RangeError('its rows and its result exceed 1 MiB: continue the work in a timer')
+    throw sizeLimits.rule.errorFor()
+  }
+
+  /** @throws RangeError if the step has been too large, even though its rule has caught that error */
+  checkSize(): void {
+    this.count(0)
   }
 
   /** Makes a change of the catalog a part of the current step. */

@@ -11,7 +11,7 @@
 // Strikes limit how often the tasks of one name can cost a leader, however many they are. After the first loss of a
 // task, the whole name rests, and then all its tasks are suspects for a while. After a repeated loss, only the tasks
 // with losses rest, so that they do not delay the harmless ones. All waits count from the takeover.
-import { failedTask, postponedTask, spreadWaitMs, type Task } from './tasks.ts'
+import { failedTask, postponedTask, spreadWaitMs, type Task } from './stored-tasks.ts'
 
 export const lostAttemptText = 'its leader was lost during the attempt'
 
@@ -24,14 +24,14 @@ const strikesMax = 5
 /** Harmless tasks wait behind the others, so the rest of a name that has some stays at 80 s. */
 const strikesWithProgressMax = 3
 const strikeDecayMs = 600_000
-/** After a rest, all tasks are suspects for three times as long, up to this. */
+/** After a rest, all tasks are suspects for three times as long, but at most for this time. */
 const suspicionMsMax = 300_000
 /** Suspects of different names take turns, so that a loss has one cause. One that hangs delays no other for longer. */
 const soloHeadStartMs = 1_000
 
 export interface Strikes {
   readonly count: number
-  /** The date of the latest one. */
+  /** The date of the latest strike. */
   readonly date: number
 }
 
@@ -59,7 +59,10 @@ export const cleanRecord: AttemptRecord = {
 
 export type AttemptPlan = { readonly kind: 'together' | 'solo' } | { readonly kind: 'later'; readonly task: Task }
 
-/** Decides about a due task whose name does not rest. `hasOwnNote`: the present leader has noted it. */
+/**
+ * Decides about a due task whose name does not rest.
+ * @param hasOwnNote - The present leader has noted the task.
+ */
 export function planAttempt(task: Task, hasOwnNote: boolean, record: AttemptRecord, date: number): AttemptPlan {
   const restMs = task.losses > 0 ? restLeftMs(record.repeatedLosses, date) : 0
   // After the rest, the task with the fewest losses comes first, so each gets its turn.

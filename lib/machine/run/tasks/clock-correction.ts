@@ -4,15 +4,15 @@
 // is the wrong one. So a task begins its wait again only if that ends before the date at which it was stored, and it
 // resumes the original wait if the clocks return. A step back therefore makes no task early, and at most doubles a
 // wait. A timer with a fixed date always waits for that date.
-import { formatDuration } from '../../base/duration-text.ts'
-import type { ExecutionTerms } from '../../state/executor.ts'
-import { packValue } from '../values.ts'
-import { keySpace, rangeUnder } from './keys.ts'
-import { firstRows } from './stored-rows.ts'
-import type { TaskRunner, TaskRunnerParts, TaskTurn } from './task-runner.ts'
-import { latestStoredDate, putTask, readTask, type Task, taskGroupIn } from './tasks.ts'
+import { formatDuration } from '../../../base/duration-text.ts'
+import type { ExecutionTerms } from '../../../state/executor.ts'
+import { packValue } from '../../values.ts'
+import { keySpace, rangeUnder } from '../rows/keys.ts'
+import { firstRows } from '../rows/stored-rows.ts'
+import type { Runner, RunnerParts, RunnerTurn } from '../runner.ts'
+import { latestStoredDate, putTask, readTask, type Task, taskGroupIn } from './stored-tasks.ts'
 
-/** A smaller step only delays tasks by its own length. */
+/** A smaller step of the date only delays tasks by its own length. */
 const toleratedStepMs = 5_000
 const tasksPerStep = 32
 
@@ -24,14 +24,14 @@ export function correctedRunAt({ due, hasFixedDate, waitFrom, waitMs, runAt }: T
 }
 
 /** Notices that the date has stepped back, also under an earlier leader, and then corrects all tasks in steps. */
-export class ClockCorrection implements TaskRunner {
-  readonly #parts: TaskRunnerParts
+export class ClockCorrection implements Runner {
+  readonly #parts: RunnerParts
   /** The latest date since the last correction began; null until the stored one has been read. */
   #latest: number | null = null
   /** The stored key at which the correction continues; null if none is in progress. */
   #from: string | null = null
 
-  constructor(parts: TaskRunnerParts) {
+  constructor(parts: RunnerParts) {
     this.#parts = parts
   }
 
@@ -50,7 +50,7 @@ export class ClockCorrection implements TaskRunner {
     return this.#latest === null || (this.#from !== null && hasSpace) ? 0 : Number.POSITIVE_INFINITY
   }
 
-  run(turn: TaskTurn): void {
+  run(turn: RunnerTurn): void {
     this.#latest ??= turn.step(() => latestStoredDate(this.#parts.pending))
     this.onDate(turn.date)
     while (this.waitMs(turn) === 0 && !turn.isOver())

@@ -2,8 +2,8 @@
 //
 // The leader begins no more effects, and waits until the ends of the running ones are applied. Commands and timers go
 // on meanwhile. Handlers that take too long are aborted, and the successor calls them again with the same `attempt`.
-import type { Cancel, Env } from '../../base/env.ts'
-import type { DrainReason } from '../../state/executor.ts'
+import type { Cancel, Env } from '../../../base/env.ts'
+import type { DrainReason } from '../../../state/executor.ts'
 import type { Attempts } from './attempts.ts'
 import type { EffectRunner } from './effect-runner.ts'
 
@@ -29,7 +29,7 @@ export class Drain {
     this.#parts = parts
   }
 
-  /** See `StateMachine.drain`. */
+  /** Calls `done` once the running effects have ended, or their time is over. */
   begin(reason: DrainReason, done: () => void): void {
     const { env, attempts, effects } = this.#parts
     const wasStopping = this.#isStopping

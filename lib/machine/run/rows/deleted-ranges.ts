@@ -3,7 +3,7 @@
 // A work queue or an order book takes the first row of a table again and again. If each scan stepped over all rows that
 // were taken before, the cost would be quadratic. So a scan records each long run of deletions, and later scans jump
 // over it. A recorded range holds no row: every key that may exist again splits its range.
-import { EmptyRanges } from '../../storage/rows/empty-ranges.ts'
+import { EmptyRanges } from '../../../storage/rows/empty-ranges.ts'
 import type { StoredRange } from './keys.ts'
 import type { RowChange, StoredRow } from './stored-rows.ts'
 
@@ -17,7 +17,7 @@ const deletionsMin = 8
 export class DeletedRanges {
   /** Rows do not change during a scan, so created keys need not be kept for the scans in progress. */
   readonly #ranges = new EmptyRanges({ createdKeysKept: 1 })
-  /** Serves as the revision of the ranges, so that those in use are kept. */
+  /** This count serves as the revision of the ranges, so that those in use are kept. */
   #additions = 0
 
   onCreated(key: string): void {
@@ -52,7 +52,8 @@ export class DeletedRanges {
   /** Records the keys between two consecutive rows of a scan. Null stands for an end of its range. */
   #addGap({ from, to }: StoredRange, reverse: boolean, earlier: string | null, later: string | null): void {
     const [below, above] = reverse ? [later, earlier] : [earlier, later]
-    this.#ranges.add(below === null ? from : `${below}\0`, above ?? to, ++this.#additions)
+    this.#additions++
+    this.#ranges.add(below === null ? from : `${below}\0`, above ?? to, this.#additions)
   }
 }
 

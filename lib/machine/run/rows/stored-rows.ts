@@ -1,8 +1,8 @@
 // How the parts of a defined machine read and write stored rows, and the rows that a node has applied.
-import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
-import type { MachineTable } from '../../state/application/machine-table.ts'
-import type { TableView } from '../../state/application/table-machine.ts'
-import type { OrderedKeys } from '../../storage/rows/ordered-keys.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
+import type { StoredTable } from '../../../state/application/stored-table.ts'
+import type { TableView } from '../../../state/application/table-machine.ts'
+import type { OrderedKeys } from '../../../storage/rows/ordered-keys.ts'
 import type { StoredRange } from './keys.ts'
 
 export interface StoredRow {
@@ -29,13 +29,13 @@ export interface WritableRows extends StoredRows {
 
 export interface AppliedRows {
   readonly revision: number
-  /** They can be read only within `reading`. */
+  /** These rows can be read only within `reading`. */
   readonly rows: StoredRows
   /**
-   * @param turn - How often this read has been interrupted before.
-   * @throws StrettoError if a row cannot be read; StateFault if the read must be repeated in another turn
+   * @param interruptions - How often this read has been interrupted before.
+   * @throws StrettoError if a row cannot be read; InterruptedRead if the read must be repeated in another turn
    */
-  reading<Result>(read: () => Result, turn: number): Result
+  reading<Result>(read: () => Result, interruptions: number): Result
 }
 
 export function storedRowsOf(view: TableView): StoredRows {
@@ -50,7 +50,7 @@ export function storedRowsOf(view: TableView): StoredRows {
 }
 
 /** The values are views of memory that never changes. The application gets only what is decoded from them. */
-export function borrowedRowsOf(table: MachineTable): StoredRows {
+export function borrowedRowsOf(table: StoredTable): StoredRows {
   const form = (key: string, value: Uint8Array): StoredRow => ({ key, value })
   return {
     get: key => table.borrow(key),
@@ -61,9 +61,14 @@ export function borrowedRowsOf(table: MachineTable): StoredRows {
   }
 }
 
+/** Returns up to `limit` rows, and reads no further one. */
 export function firstRows(rows: Iterable<StoredRow>, limit: number): StoredRow[] {
+  if (limit === 0) return []
   const found: StoredRow[] = []
-  if (limit > 0) for (const row of rows) if (found.push(row) >= limit) break
+  for (const row of rows) {
+    found.push(row)
+    if (found.length === limit) break
+  }
   return found
 }
 

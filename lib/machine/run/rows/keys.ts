@@ -3,21 +3,21 @@
 // The first byte names the space. All other first bytes are reserved.
 //
 //   r table 0 key                  the value of a row
-//   t kind name 0 key              a task (`tasks.ts`) of kind `t` for a timer, `e` for an effect, `r` for a result
+//   t kind name 0 key              a task (`stored-tasks.ts`) of the kind `t` (timer), `e` (effect) or `r` (result)
 //   d kind name 0 key              the data of that task
 //   v kind name 0 key              the value or the failure that a result holds (`effect-ends.ts`)
 //   q kind name 0 runAt key        nothing: the tasks of a name in the order of their next attempts
 //   f kind name 0 due key          nothing: those that have failed, the oldest first
 //   a kind name 0                  the strikes of a name, and the suspect that is running (`attempts.ts`)
 //   c                              about the latest date at which a task was stored (`clock-correction.ts`)
-//   i ...                          the indexes of tables (`indexes/stored-indexes.ts`)
+//   i ...                          the indexes of tables (`stored-indexes.ts`)
 //   k ...                          the results of commands with an idempotency key (`receipts.ts`)
 //
 // An application's key is a sequence of parts, each with a byte for its type. Unlike the result of `tupleKey`, it can
 // therefore be decoded, and the log need not hold it twice. The format must never change.
-import type { TaskKind } from '../administration.ts'
-import type { RowKey } from '../definition.ts'
-import { loneSurrogatePattern } from '../values.ts'
+import type { TaskKind } from '../../administration.ts'
+import type { RowKey } from '../../definition.ts'
+import { loneSurrogatePattern } from '../../values.ts'
 
 export const keySpace = {
   row: 'r',
@@ -46,7 +46,7 @@ export interface StoredRange {
   readonly to: string
 }
 
-/** No name, part or character begins with the byte 255. */
+/** Returns the keys with this prefix. No name, part or character begins with the byte 255. */
 export function rangeUnder(prefix: string): StoredRange {
   return { from: prefix, to: `${prefix}\xff` }
 }
@@ -69,7 +69,7 @@ const kindsByInitial = { t: 'timer', e: 'effect', r: 'result' } as const
 /** Administrators see a result as the last stage of its effect. */
 export type StoredTaskKind = TaskKind | 'result'
 
-/** Stands for the timers, effects or results of one name, in each space of tasks. */
+/** A group stands for the timers, effects or results of one name, in each space of tasks. */
 export function taskGroupOf(kind: StoredTaskKind, name: string): string {
   return `${kind[0]}${name}\0`
 }
@@ -108,7 +108,7 @@ function checkKeyLength(leastBytes: number): void {
   if (leastBytes > keyBytesMax) throw new RangeError(`a key has more than ${keyBytesMax} bytes`)
 }
 
-/** A string also matches the strings that continue it. */
+/** Encodes the prefix of a selection. A string also matches the strings that continue it. */
 export function encodePrefix(prefix: RowKey): string {
   return typeof prefix === 'string' ? encodeParts(prefix).slice(0, -1) : encodeParts(prefix)
 }
@@ -124,7 +124,7 @@ export function encodeKeyPart(part: unknown): string {
   return (typeof part === 'number' ? type.number : type.date) + bitsText()
 }
 
-/** This is several times as fast as `toString`, which leaves JavaScript. */
+/** `fromCharCode` is several times as fast as `toString`, which leaves JavaScript. */
 function bitsText(): string {
   return String.fromCharCode(bits[0]!, bits[1]!, bits[2]!, bits[3]!, bits[4]!, bits[5]!, bits[6]!, bits[7]!)
 }

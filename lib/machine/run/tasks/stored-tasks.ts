@@ -1,13 +1,13 @@
 // Stores tasks: the timers, effects and results that wait. They are rows, so they commit with the rule that sets them.
-import type { Env } from '../../base/env.ts'
-import { textWithCauses } from '../../base/failure-text.ts'
-import { packValue, unpackValue } from '../values.ts'
-import { encodeParts, keySpace, kindIn, numberPartAt, numberPartBytes } from './keys.ts'
-import type { StoredRows, WritableRows } from './stored-rows.ts'
+import type { Env } from '../../../base/env.ts'
+import { textWithCauses } from '../../../base/failure-text.ts'
+import { packValue, unpackValue } from '../../values.ts'
+import { encodeParts, keySpace, kindIn, numberPartAt, numberPartBytes } from '../rows/keys.ts'
+import type { StoredRows, WritableRows } from '../rows/stored-rows.ts'
 
 /** All dates are Unix milliseconds. */
 export interface Task {
-  /** Its kind and name (`taskGroupOf`). */
+  /** The kind and name of the task (`taskGroupOf`). */
   readonly group: string
   /** The encoded key of a timer, or the encoded id of an effect. */
   readonly key: string

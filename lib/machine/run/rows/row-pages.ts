@@ -2,11 +2,11 @@
 //
 // A cursor is the base64url of a checksum and of the position of the last row. So it survives JSON, the deletion of
 // that row and a rebuild of its index. It can only narrow the selection with which it is passed.
-import { crc32 } from '../../base/checksum/crc32.ts'
-import { refuseInput } from '../../base/errors.ts'
-import { parseCount } from '../../client/options.ts'
-import type { RowKey } from '../definition.ts'
-import type { PageOfRows, RowPaging } from '../index-types.ts'
+import { crc32 } from '../../../base/checksum/crc32.ts'
+import { refuseInput } from '../../../base/errors.ts'
+import { parseCount } from '../../../client/options.ts'
+import type { RowKey } from '../../definition.ts'
+import type { PageOfRows, RowPaging } from '../../index-types.ts'
 import { commonRange, rangeAfter, type StoredRange } from './keys.ts'
 import type { StoredRow, StoredRows } from './stored-rows.ts'
 
@@ -19,7 +19,7 @@ export interface SelectedRows {
   readonly source: StoredRows
   readonly prefix: string
   readonly positions: StoredRange
-  /** It is called during the scan, so that a full heap also ends the scan. */
+  /** Rows are decoded during the scan, so that a full heap also ends the scan. */
   readonly decode: (stored: StoredRow) => DecodedRow
 }
 

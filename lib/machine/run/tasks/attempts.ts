@@ -1,6 +1,9 @@
 // Carries out `attempt-policy.ts` for one leader: stores its notes and records, and counts its predecessor's losses.
-import { assert } from '../../base/assert.ts'
-import { unpackValue } from '../values.ts'
+import { assert } from '../../../base/assert.ts'
+import { unpackValue } from '../../values.ts'
+import { keySpace, kindIn, nameIn, rangeUnder } from '../rows/keys.ts'
+import type { RowChange } from '../rows/stored-rows.ts'
+import type { RunnerParts, RunnerTurn } from '../runner.ts'
 import {
   type AttemptPlan,
   type AttemptRecord,
@@ -12,18 +15,15 @@ import {
   soloWaitMs
 } from './attempt-policy.ts'
 import { putAttemptRecord } from './attempt-records.ts'
-import { keySpace, kindIn, nameIn, rangeUnder } from './keys.ts'
-import type { RowChange } from './stored-rows.ts'
-import type { TaskRunnerParts, TaskTurn } from './task-runner.ts'
-import { putTask, readTask, type Task } from './tasks.ts'
+import { putTask, readTask, type Task } from './stored-tasks.ts'
 
-/** The runners of timers and effects share it. */
+/** Admits attempts for the runners of both timers and effects. */
 export class Attempts {
   /** An attempt that is admitted now may begin once this revision is applied. */
   revision = 0
   /** While the leader prepares to leave, it begins no effect and no suspect. */
   isDraining = false
-  readonly #parts: TaskRunnerParts
+  readonly #parts: RunnerParts
   /** The pending records, by the groups of their tasks. */
   readonly #records = new Map<string, AttemptRecord>()
   readonly #ownNotes = new Set<string>()
@@ -31,7 +31,7 @@ export class Attempts {
   readonly #waiting = new Set<string>()
   #hasTakenOver = false
 
-  constructor(parts: TaskRunnerParts) {
+  constructor(parts: RunnerParts) {
     this.#parts = parts
   }
 
@@ -57,8 +57,8 @@ export class Attempts {
     return Math.max(nameRestMs(record, date), this.#waiting.has(group) ? this.#soloWaitMs(date) : 0)
   }
 
-  /** Each turn begins with this, even while tasks are paused. Only the first call has work. */
-  takeOver(turn: Pick<TaskTurn, 'date' | 'step'>): void {
+  /** Counts the predecessor's lost attempts, once. The executor calls it in each turn, even while tasks are paused. */
+  takeOver(turn: Pick<RunnerTurn, 'date' | 'step'>): void {
     if (this.#hasTakenOver) return
     const lost = turn.step(() => this.#countLosses(turn.date))
     this.#hasTakenOver = true
@@ -72,7 +72,7 @@ export class Attempts {
    * Stores what must precede an attempt of a due task, and returns how it runs. With `blocked`, its name must wait.
    * @param isAlone - No other attempt of its name is under way.
    */
-  admit(task: Task, isAlone: boolean, turn: TaskTurn): AttemptPlan['kind'] | 'blocked' {
+  admit(task: Task, isAlone: boolean, turn: RunnerTurn): AttemptPlan['kind'] | 'blocked' {
     assert(this.#hasTakenOver, 'a leader counts the lost attempts before it admits one')
     const { pending } = this.#parts
     const { group, key, seed } = task
@@ -92,7 +92,7 @@ export class Attempts {
   }
 
   /** Notes tasks that the predecessor may have been running, except for the suspects among them. */
-  note(inherited: readonly Task[], turn: TaskTurn): void {
+  note(inherited: readonly Task[], turn: RunnerTurn): void {
     const tasks = inherited.filter(task => this.#plan(task, turn.date).kind === 'together')
     if (tasks.length === 0) return
     this.#write(turn, () => {
@@ -101,8 +101,8 @@ export class Attempts {
     for (const { group, key } of tasks) this.#ownNotes.add(group + key)
   }
 
-  /** Call it after the step that stores the end of an attempt. It reads no rows, so it cannot be interrupted. */
-  onEnded({ group, key }: Task, turn: TaskTurn): void {
+  /** Clears the record of a suspect once its end is stored. That reads no rows, so it cannot be interrupted. */
+  onEnded({ group, key }: Task, turn: RunnerTurn): void {
     const record = this.recordOf(group)
     if (record.solo?.key !== key) return
     const ended = { ...record, hasProgress: true, solo: null }
@@ -118,7 +118,7 @@ export class Attempts {
     return this.isDraining ? Number.POSITIVE_INFINITY : soloWaitMs(this.#records.values(), date)
   }
 
-  #write(turn: TaskTurn, change: () => void): void {
+  #write(turn: RunnerTurn, change: () => void): void {
     turn.step(change)
     this.revision = turn.revision
   }

@@ -1,10 +1,10 @@
-// What the log holds in place of a command of a defined machine. Applying it runs no code of the application.
+// A changeset stands in the log in place of a command. Applying it runs no code of the application.
 //
 //   success    msgpack [format, basis, 0, result or null, key, value or null, key, ...]
 //   failure    msgpack [format, basis, status, answer, reason or null]
 //
 // The basis is the revision on which the leader has run the rule. On any other revision, the rule has read rows that
-// were never committed, so the outcome changes nothing, and neither its result nor its refusal reaches the caller.
+// were never committed, so the changeset changes nothing, and neither its result nor its refusal reaches the caller.
 import { assert } from '../../base/assert.ts'
 import { numberOfCode } from '../../base/errors.ts'
 import type { Outcome } from '../../protocol/command-result.ts'
@@ -18,7 +18,7 @@ import {
   writeText
 } from '../../protocol/msgpack-tokens.ts'
 import { answerAndReasonOf, type CallFailure } from '../calls.ts'
-import type { RowChange } from './stored-rows.ts'
+import type { RowChange } from './rows/stored-rows.ts'
 
 const format = 'D1'
 const packedFormat = pack(format)
@@ -27,11 +27,11 @@ const headerBytesMax = 23
 const lengthBytesMax = 5
 const outdatedReason = 'the leader ran the command on a state that was not committed: call it again'
 
-/** No state has the revision 0. */
-export const skippedOutcome = pack([format, 0])
+/** This changeset never takes effect, because no state has the revision 0. */
+export const skippedChangeset = pack([format, 0])
 
-/** It writes the bytes of `pack` directly, which saves a buffer for each key. */
-export function successOutcome(basis: number, result: Uint8Array | null, changes: readonly RowChange[]): Uint8Array {
+/** Returns the same bytes as `pack` would, but needs no buffer for each key. */
+export function successChangeset(basis: number, result: Uint8Array | null, changes: readonly RowChange[]): Uint8Array {
   let bytesMax = headerBytesMax + (result?.length ?? 0)
   for (const { key, value } of changes) bytesMax += 2 * lengthBytesMax + key.length + (value?.length ?? 0)
   const bytes = Buffer.allocUnsafe(bytesMax)
@@ -48,18 +48,18 @@ export function successOutcome(basis: number, result: Uint8Array | null, changes
   return bytes.subarray(0, at)
 }
 
-export function failureOutcome(basis: number, failure: CallFailure): Uint8Array {
+export function failureChangeset(basis: number, failure: CallFailure): Uint8Array {
   return pack([format, basis, failure.status, ...answerAndReasonOf(failure)])
 }
 
-/** Applies an outcome to the state at `revision`, whose rows `put` changes. */
-export function applyOutcome(
+/** Applies a changeset to the state at `revision`, whose rows `put` changes. Returns what its caller gets. */
+export function applyChangeset(
   bytes: Uint8Array,
   revision: number,
   put: (key: Uint8Array, value: Uint8Array | null) => void
 ): Outcome {
   const items = unpack(bytes) as readonly MsgpackValue[]
-  assert(items[0] === format, 'the log of a defined machine holds outcomes of a known format')
+  assert(items[0] === format, 'the log of a defined machine holds changesets of a known format')
   const [, basis, status, answer, reason] = items as [string, number, number, Uint8Array | null, string | null]
   if (basis !== revision) return { status: numberOfCode('OVERLOADED'), revision, answer: null, reason: outdatedReason }
   if (status !== 0) return { status, revision, answer, ...(reason !== null && { reason }) }

@@ -1,21 +1,30 @@
 // Stores what becomes of an effect when its attempt has ended. A result reaches its rule exactly once.
 //
-// The outcome that removes the effect also stores its result, as a task of the kind `result` with the same name. That
+// The changeset that removes the effect also stores its result, as a task of the kind `result` with the same name. That
 // task runs like a timer. So a rule that throws, ends its process or is missing from a release never repeats the call.
-import { packValue } from '../values.ts'
+import { packValue } from '../../values.ts'
+import { decodeRowKey, encodeRowKey, keySpace, nameIn, taskGroupOf } from '../rows/keys.ts'
+import type { WritableRows } from '../rows/stored-rows.ts'
+import type { RunnerParts, RunnerTurn } from '../runner.ts'
 import type { HandlerCall, HandlerResult } from './handler-call.ts'
-import { decodeRowKey, encodeRowKey, keySpace, nameIn, taskGroupOf } from './keys.ts'
-import type { WritableRows } from './stored-rows.ts'
-import type { TaskRunnerParts, TaskTurn } from './task-runner.ts'
-import { deleteTask, failedTask, newTask, postponedTask, putTask, randomSeed, readTask, type Task } from './tasks.ts'
+import {
+  deleteTask,
+  failedTask,
+  newTask,
+  postponedTask,
+  putTask,
+  randomSeed,
+  readTask,
+  type Task
+} from './stored-tasks.ts'
 
 export interface EndedAttempt extends HandlerCall {
   /** Null if the leader has withdrawn the attempt, which then does not count. */
   readonly result: HandlerResult | null
 }
 
-/** It always writes a row, because only an applied outcome frees the slot of the attempt. */
-export function storeEffectEnd(parts: TaskRunnerParts, ended: EndedAttempt, turn: TaskTurn): void {
+/** The end of an attempt always writes a row, because only an applied changeset frees its slot. */
+export function storeEffectEnd(parts: RunnerParts, ended: EndedAttempt, turn: RunnerTurn): void {
   const { pending, host } = parts
   const { group, key } = ended.task
   const stored = turn.step(() => {
@@ -26,7 +35,7 @@ export function storeEffectEnd(parts: TaskRunnerParts, ended: EndedAttempt, turn
     return current !== null && ended.keepsResult && isFinal(ended) ? putResult(parts, ended, turn.date) : null
   })
   if (stored === null) return
-  // The data alone may fill a step. This one reads no rows, so nothing can separate it from the first.
+  // The data alone may fill a step. This second step reads no rows, so nothing can separate it from the first.
   turn.step(() => pending.put(keySpace.data + stored.group + stored.key, ended.data))
   if (!host.monitors.result.has(nameIn(group)))
     ended.monitor.warn('undeclared', 'has a result, which waits until a release has its function in `results`')
@@ -46,7 +55,7 @@ function updateEffect(rows: WritableRows, current: Task, ended: EndedAttempt, da
   else putTask(rows, failedTask(current, result.error, date), current)
 }
 
-function putResult({ pending, host }: TaskRunnerParts, { task, result }: EndedAttempt, date: number): Task {
+function putResult({ pending, host }: RunnerParts, { task, result }: EndedAttempt, date: number): Task {
   const group = taskGroupOf('result', nameIn(task.group))
   // An effect from a release without the rule may have its id as its seed, and others know that id.
   const seed = task.awaitsResult ? task.seed : randomSeed(host.env)

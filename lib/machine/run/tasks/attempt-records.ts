@@ -1,8 +1,8 @@
 // Stores the record that leaders keep about the attempts of each name (`attempt-policy.ts`).
-import { packValue, unpackValue } from '../values.ts'
+import { packValue, unpackValue } from '../../values.ts'
+import { keySpace } from '../rows/keys.ts'
+import type { WritableRows } from '../rows/stored-rows.ts'
 import { type AttemptRecord, isRecordClean, withoutRests } from './attempt-policy.ts'
-import { keySpace } from './keys.ts'
-import type { WritableRows } from './stored-rows.ts'
 
 export function endRest(rows: WritableRows, group: string, date: number): void {
   const stored = rows.get(keySpace.attempt + group)

@@ -4,17 +4,17 @@
 // a timer that has deposed a leader is among that many overdue ones of the successor, which `attempt-policy.ts` relies
 // on. The runner keeps one key in memory for each name.
 
-import { StateFault } from '../../state/application/command-execution.ts'
-import type { ExecutionTerms } from '../../state/executor.ts'
-import type { MachineFunction } from '../definition.ts'
-import { isIndexBuilding } from '../index-wait.ts'
+import { IncompleteRead } from '../../../state/application/incomplete-read.ts'
+import type { ExecutionTerms } from '../../../state/executor.ts'
+import type { MachineFunction } from '../../definition.ts'
+import { isIndexBuilding } from '../../index-wait.ts'
+import type { FunctionMonitor } from '../function-monitor.ts'
+import { decodeRowKey, keySpace, rangeUnder, taskGroupOf } from '../rows/keys.ts'
+import { firstRows } from '../rows/stored-rows.ts'
+import { type Runner, type RunnerParts, type RunnerTurn, restWithoutSpaceMs } from '../runner.ts'
 import { suspectsAll } from './attempt-policy.ts'
 import type { Attempts } from './attempts.ts'
 import { correctedRunAt } from './clock-correction.ts'
-import type { FunctionMonitor } from './function-monitor.ts'
-import { decodeRowKey, keySpace, rangeUnder, taskGroupOf } from './keys.ts'
-import { firstRows } from './stored-rows.ts'
-import { restWithoutSpaceMs, type TaskRunner, type TaskRunnerParts, type TaskTurn } from './task-runner.ts'
 import {
   deleteTask,
   failedTask,
@@ -26,13 +26,13 @@ import {
   readTaskResult,
   type Task,
   taskGroupIn
-} from './tasks.ts'
+} from './stored-tasks.ts'
 
 const uncommittedRunsMax = 128
 /** The first commands of a leader wait this long for the timers that fell due during the outage. */
 const headStartMs = 250
 const restWithoutIndexMs = 250
-/** After a longer run, its name rests for as long as the run took, so that commands get half of the time. */
+/** After a longer run, the name of a timer rests for as long as the run took, so commands get half of the time. */
 const briefRunMs = 20
 
 /** The timers or results of one name. */
@@ -42,15 +42,15 @@ interface TimerQueue {
   /** No entry is before this stored key, and none runs before this date. */
   from: string
   runAt: number
-  /** By the monotonic clock. */
+  /** No timer of this name runs before this time of the monotonic clock. */
   restsUntil: number
   /** The predecessor may have been running its first timers. */
   isInherited: boolean
 }
 
 /** Decides which timer runs next, and runs it. */
-export class TimerRunner implements TaskRunner {
-  readonly #parts: TaskRunnerParts
+export class TimerRunner implements Runner {
+  readonly #parts: RunnerParts
   readonly #attempts: Attempts
   readonly #queues = new Map<string, TimerQueue>()
   #begunAt: number | null = null
@@ -58,11 +58,11 @@ export class TimerRunner implements TaskRunner {
   /** The suspect whose attempt is recorded, and has not run yet. */
   #suspect: Task | null = null
   /** No rule runs until this revision is applied, so that a successor knows which ones may have run. */
-  #recordedAt = 0
+  #recordedRevision = 0
   #uncommitted = { runs: 0, revision: 0 }
   #awaitsCommit = false
 
-  constructor(parts: TaskRunnerParts, attempts: Attempts) {
+  constructor(parts: RunnerParts, attempts: Attempts) {
     this.#parts = parts
     this.#attempts = attempts
     this.onReload()
@@ -102,14 +102,14 @@ export class TimerRunner implements TaskRunner {
     return waitMs
   }
 
-  run(turn: TaskTurn): void {
+  run(turn: RunnerTurn): void {
     const { host, applied } = this.#parts
     this.#begunAt ??= host.env.now()
     while (!turn.isOver() && !this.#awaitsCommit) {
-      if (applied.revision < this.#recordedAt) this.#awaitsCommit = true
+      if (applied.revision < this.#recordedRevision) this.#awaitsCommit = true
       else if (this.#suspect !== null) this.#runSuspect(this.#suspect, turn)
       else {
-        const queue = turn.step(() => this.#earliestDue(turn.date))
+        const queue = turn.step(() => this.#seekEarliestDue(turn.date))
         this.#hasCaughtUp ||= queue === null
         if (queue === null) return
         const timer = turn.step(() => this.#committedFirst(queue))
@@ -124,7 +124,7 @@ export class TimerRunner implements TaskRunner {
   }
 
   /** Returns the queue whose first timer is to run next. Its `from` is then the entry of that timer. */
-  #earliestDue(date: number): TimerQueue | null {
+  #seekEarliestDue(date: number): TimerQueue | null {
     // Each suspect waits for commits, so the other names overtake a backlog of them.
     const rankOf = ({ group }: TimerQueue): number => Number(suspectsAll(this.#attempts.recordOf(group), date))
     for (;;) {
@@ -139,14 +139,15 @@ export class TimerRunner implements TaskRunner {
     }
   }
 
-  /** A command that cancels a timer and sets it again rewrites an entry that is committed already. */
+  /** Returns the first timer of the queue, or null while its place is not committed. */
   #committedFirst({ group, from }: TimerQueue): Task | null {
     const { pending, applied } = this.#parts
+    // A command that cancels a timer and sets it again rewrites an entry that is committed already.
     const isCommitted = !pending.isPending(from) || applied.rows.get(from) !== null
     return isCommitted ? readTask(pending, group, parseTaskEntry(from).key) : null
   }
 
-  #handleFirst(timer: Task, queue: TimerQueue, turn: TaskTurn): void {
+  #handleFirst(timer: Task, queue: TimerQueue, turn: RunnerTurn): void {
     const runAt = correctedRunAt(timer, turn.date)
     if (runAt > turn.date) return turn.step(() => putTask(this.#parts.pending, { ...timer, runAt }, timer))
     const plan = this.#attempts.admit(timer, true, turn)
@@ -154,10 +155,10 @@ export class TimerRunner implements TaskRunner {
     if (plan === 'together' && !queue.isInherited) return this.#attempt(timer, queue, turn)
     if (plan === 'solo') this.#suspect = timer
     else this.#noteInherited(queue, turn)
-    this.#recordedAt = this.#attempts.revision
+    this.#recordedRevision = this.#attempts.revision
   }
 
-  #noteInherited(queue: TimerQueue, turn: TaskTurn): void {
+  #noteInherited(queue: TimerQueue, turn: RunnerTurn): void {
     const { pending } = this.#parts
     const { group, from } = queue
     const timers = turn.step(() =>
@@ -171,23 +172,23 @@ export class TimerRunner implements TaskRunner {
   }
 
   /** Since its attempt was recorded, a command may have cancelled or moved the timer, and a reload removed its name. */
-  #runSuspect(suspect: Task, turn: TaskTurn): void {
+  #runSuspect(suspect: Task, turn: RunnerTurn): void {
     const queue = this.#queues.get(suspect.group)
     const timer = turn.step(() => readTask(this.#parts.pending, suspect.group, suspect.key))
     if (queue !== undefined && timer?.runAt === suspect.runAt) this.#attempt(timer, queue, turn)
     this.#attempts.onEnded(suspect, turn)
     this.#suspect = null
-    this.#recordedAt = this.#attempts.revision
+    this.#recordedRevision = this.#attempts.revision
   }
 
-  #attempt(timer: Task, queue: TimerQueue, turn: TaskTurn): void {
+  #attempt(timer: Task, queue: TimerQueue, turn: RunnerTurn): void {
     const hasRun = turn.step(() => this.#fire(timer, queue, turn))
     if (hasRun) this.#uncommitted = { runs: this.#uncommitted.runs + 1, revision: turn.revision }
     else if (timer.isNoted) turn.step(() => putTask(this.#parts.pending, { ...timer, isNoted: false }, timer))
   }
 
   /** Returns false if the timer must wait for disk space or for an index. */
-  #fire(timer: Task, queue: TimerQueue, { date, version, hasSpace }: TaskTurn): boolean {
+  #fire(timer: Task, queue: TimerQueue, { date, version, hasSpace }: RunnerTurn): boolean {
     const { host, pending: rows } = this.#parts
     const { env, release } = host
     const { monitor } = queue
@@ -196,7 +197,7 @@ export class TimerRunner implements TaskRunner {
       const [rule, input] = this.#ruleOf(timer, monitor)
       deleteTask(rows, timer)
       release.runRule(rule, input, version, { rows, date, env, timer })
-      rows.count(0)
+      rows.checkSize()
       if (!hasSpace && rows.grows) {
         rows.undo()
         queue.restsUntil = env.now() + restWithoutSpaceMs
@@ -204,7 +205,7 @@ export class TimerRunner implements TaskRunner {
       }
       monitor.counts.ok++
     } catch (error) {
-      if (error instanceof StateFault) throw error
+      if (error instanceof IncompleteRead) throw error
       rows.undo()
       if (isIndexBuilding(error)) {
         queue.restsUntil = env.now() + restWithoutIndexMs
