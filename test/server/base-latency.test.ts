@@ -61,6 +61,15 @@ t.test('a transit window outlasts a small request for a second, but no failure',
   t.equal(window.size, 0)
 })
 
+t.test('a transit window grows and yields to a queue without waiting for that second', async t => {
+  const window = new TransitWindow(latencyAfter(far))
+  const sizeAfter = (used: number, ms: number): number => {
+    window.onServed(sampleOf(40, ms), used, 0, 1_000)
+    return window.size
+  }
+  t.strictSame([sizeAfter(100, 150), sizeAfter(200, 150), sizeAfter(200, 570)], [200, 400, 100])
+})
+
 t.test('a burst counts while it lasts, and a short one does not hide it', async t => {
   let now = 0
   const timers: (() => void)[] = []
