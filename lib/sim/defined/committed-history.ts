@@ -1,7 +1,8 @@
 // What the leaders of a defined machine have run, and which of that was committed.
 //
 // Rules need not be deterministic, so no check runs them again. Instead, each state has a fingerprint: the hash of all
-// changesets that led to it. Two leaders can count the same revision for different states, but not the same fingerprint.
+// changesets that led to it. Two leaders can count the same revision for different states, but not the same
+// fingerprint.
 import { createHash } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { readU64, toHex } from '../../base/bytes.ts'

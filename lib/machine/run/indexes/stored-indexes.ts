@@ -1,4 +1,4 @@
-// The stored forms of indexes. They are ordinary changes of changesets, so any release applies, copies and restores them.
+// The stored forms of indexes. They are ordinary rows of changesets, so any release applies, copies and restores them.
 //
 //   id definition         the value [number, state, position at which the work continues, rows or entries done]
 //   ie number position    an entry; its value is a u16, the length of the row's key with which the position ends

@@ -1,8 +1,8 @@
 // Calls the handlers of effects on the leader, at least once for each.
 //
-// The runner takes effects only from the applied rows, so each is committed. Each name has its own slots, so a service that
-// hangs delays no other. An attempt keeps its slot until its end is applied. Effects therefore stop when commits stop,
-// and a successor repeats at most one attempt for each slot, which `attempt-policy.ts` relies on.
+// The runner takes effects only from the applied rows, so each is committed. Each name has its own slots, so a service
+// that hangs delays no other. An attempt keeps its slot until its end is applied. Effects therefore stop when commits
+// stop, and a successor repeats at most one attempt for each slot, which `attempt-policy.ts` relies on.
 import type { Cancel } from '../../../base/env.ts'
 import type { ExecutionTerms } from '../../../state/executor.ts'
 import { slowRunMs } from '../circuit-breaker.ts'
