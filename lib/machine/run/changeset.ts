@@ -52,7 +52,7 @@ export function failureChangeset(basis: number, failure: CallFailure): Uint8Arra
   return pack([format, basis, failure.status, ...answerAndReasonOf(failure)])
 }
 
-/** Applies a changeset to the state at `revision`, whose rows `put` changes. Returns what its caller gets. */
+/** Applies a changeset to the state at `revision`, whose rows `put` changes. Returns the outcome of its command. */
 export function applyChangeset(
   bytes: Uint8Array,
   revision: number,

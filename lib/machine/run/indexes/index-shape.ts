@@ -82,7 +82,7 @@ export class IndexShape {
   }
 }
 
-/** Unlike in the key of a row, any byte can follow the prefix. */
+/** Returns the positions with this prefix. Unlike with `rangeUnder`, any byte may follow it. */
 export function beginningWith(prefix: string): StoredRange {
   let last = prefix.length - 1
   while (prefix[last] === '\xff') last--

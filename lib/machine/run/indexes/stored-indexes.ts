@@ -48,14 +48,14 @@ export function isStampKey(key: Uint8Array): boolean {
 export function readValidIndex(applied: StoredRows, definition: string): StoredIndex | undefined {
   const key = definitionSpace + encodeRowKey(definition)
   const value = applied.get(key)
-  return value !== null && areIndexesValid(applied) ? indexIn({ key, value }) : undefined
+  return value !== null && areIndexesValid(applied) ? decodeIndex({ key, value }) : undefined
 }
 
 export function readStoredIndexes(applied: StoredRows): StoredIndex[] {
-  return Array.from(applied.scan(rangeUnder(definitionSpace)), indexIn)
+  return Array.from(applied.scan(rangeUnder(definitionSpace)), decodeIndex)
 }
 
-function indexIn({ key, value }: StoredRow): StoredIndex {
+function decodeIndex({ key, value }: StoredRow): StoredIndex {
   const [number, state, from, done] = unpackValue(value) as [number, StoredIndex['state'], string, number]
   return { definition: decodeRowKey(key.slice(definitionSpace.length)) as string, number, state, from, done }
 }

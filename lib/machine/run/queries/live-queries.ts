@@ -52,8 +52,8 @@ const restMsMin = 5
 export class LiveQueries {
   readonly #parts: LiveQueriesParts
   readonly #queries = new Map<string, LiveCall>()
-  readonly #index = new WatcherIndex<Dependency>()
-  readonly #sharedAnswers = new SharedAnswers(this.#index)
+  readonly #dependencies = new WatcherIndex<Dependency>()
+  readonly #sharedAnswers = new SharedAnswers(this.#dependencies)
   /** The queries that may have something to send, the longest waiting first. */
   readonly #due = new Set<LiveCall>()
   #timer: Cancel | null = null
@@ -66,7 +66,7 @@ export class LiveQueries {
   onChanged(key: Uint8Array): void {
     if (this.#queries.size === 0) return
     const affected: Dependency[] = []
-    this.#index.find(keyText(key), read => affected.push(read))
+    this.#dependencies.find(keyText(key), read => affected.push(read))
     for (const { queries } of affected) for (const query of queries) this.#invalidate(query)
   }
 
@@ -141,7 +141,7 @@ export class LiveQueries {
   }
 
   #dropReads(query: LiveCall): void {
-    for (const read of query.reads ?? []) this.#index.delete(read)
+    for (const read of query.reads ?? []) this.#dependencies.delete(read)
     query.reads = null
     this.#sharedAnswers.release(query)
   }
@@ -204,7 +204,7 @@ export class LiveQueries {
     if (query.reply === null || !equalBytes(reply, query.reply)) query.reply = reply
     query.interruptions = 0
     query.reads = reads
-    for (const read of reads) this.#index.add(read)
+    for (const read of reads) this.#dependencies.add(read)
   }
 
   #fail({ subscribers }: LiveCall, error: StrettoError): void {

@@ -30,12 +30,12 @@ type Computation = () => { readonly bytes: Uint8Array; readonly ranges: readonly
 
 /** Keeps each answer, and what it has read, once for all its queries. */
 export class SharedAnswers<Query> {
-  readonly #index: WatcherIndex<ReadDependency<Query>>
+  readonly #dependencies: WatcherIndex<ReadDependency<Query>>
   readonly #byCall = new WeakMap<MachineFunction, Map<string, KeptAnswer<Query>>>()
   readonly #byQuery = new Map<Query, KeptAnswer<Query>>()
 
-  constructor(index: WatcherIndex<ReadDependency<Query>>) {
-    this.#index = index
+  constructor(dependencies: WatcherIndex<ReadDependency<Query>>) {
+    this.#dependencies = dependencies
   }
 
   /** Returns the answer, on which the query depends from now on. */
@@ -55,14 +55,14 @@ export class SharedAnswers<Query> {
     answer.queries.delete(query)
     if (answer.queries.size > 0) return
     this.#answersOf(answer.run).delete(answer.input)
-    for (const read of answer.reads) this.#index.delete(read)
+    for (const read of answer.reads) this.#dependencies.delete(read)
   }
 
   #add(run: MachineFunction, input: string, compute: Computation): KeptAnswer<Query> {
     const { bytes, ranges } = compute()
     const queries = new Set<Query>()
     const answer = { run, input, bytes, queries, reads: ranges.map(({ from, to }) => ({ from, to, queries })) }
-    for (const read of answer.reads) this.#index.add(read)
+    for (const read of answer.reads) this.#dependencies.add(read)
     this.#answersOf(run).set(input, answer)
     return answer
   }

@@ -75,7 +75,7 @@ export function taskGroupOf(kind: StoredTaskKind, name: string): string {
 }
 
 /** Returns the groups of the tasks that an administrator knows by this kind and name, in the order of their keys. */
-export function taskGroupsOf(kind: TaskKind, name: string): string[] {
+export function administeredGroups(kind: TaskKind, name: string): string[] {
   return kind === 'timer' ? [taskGroupOf(kind, name)] : [taskGroupOf(kind, name), taskGroupOf('result', name)]
 }
 

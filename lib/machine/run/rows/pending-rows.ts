@@ -74,17 +74,17 @@ export class PendingRows implements WritableRows {
     const previous = this.#latest.get(key)
     const isRewritten = this.#replaced.has(key)
     const bytes = bytesOfChange(change) - (isRewritten ? bytesOfChange(previous!) : 0)
-    if (key[0] === keySpace.index) this.#countEntries(bytes)
-    else this.count(bytes)
+    if (key[0] === keySpace.index) this.#addEntryBytes(bytes)
+    else this.addBytes(bytes)
     if (!isRewritten) this.#replaced.set(key, previous)
     if (value !== null) this.#deleted?.onCreated(key)
     this.#set(key, change)
   }
 
   /** Adds to the size of the step. @throws RangeError if the step is too large, or has been */
-  count(bytes: number): void {
+  addBytes(bytes: number): void {
     this.#stepBytes += bytes
-    if (this.#stepBytes <= stepBytesMax) return this.#countEntries(0)
+    if (this.#stepBytes <= stepBytesMax) return this.#addEntryBytes(0)
     // A rule may catch the error, but a timer that is half stored must not commit.
     this.#stepBytes = Number.POSITIVE_INFINITY
     throw sizeLimits.rule.errorFor()
@@ -92,7 +92,7 @@ export class PendingRows implements WritableRows {
 
   /** @throws RangeError if the step has been too large, even though its rule has caught that error */
   checkSize(): void {
-    this.count(0)
+    this.addBytes(0)
   }
 
   /** Makes a change of the catalog a part of the current step. */
@@ -132,7 +132,7 @@ export class PendingRows implements WritableRows {
     this.#deleted = null
   }
 
-  #countEntries(bytes: number): void {
+  #addEntryBytes(bytes: number): void {
     this.#entryBytes += bytes
     if (Math.min(this.#stepBytes, stepBytesMax) + this.#entryBytes <= bytesWithEntriesMax) return
     this.#entryBytes = Number.POSITIVE_INFINITY

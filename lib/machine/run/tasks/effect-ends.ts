@@ -32,7 +32,8 @@ export function storeEffectEnd(parts: RunnerParts, ended: EndedAttempt, turn: Ru
     // An administrator may have cancelled the effect.
     if (current === null) pending.put(keySpace.task + group + key, null)
     else updateEffect(pending, current, ended, turn.date)
-    return current !== null && ended.keepsResult && isFinal(ended) ? putResult(parts, ended, turn.date) : null
+    if (current === null || !ended.keepsResult || !isFinal(ended)) return null
+    return putResult(parts, ended, turn.date)
   })
   if (stored === null) return
   // The data alone may fill a step. This second step reads no rows, so nothing can separate it from the first.

@@ -25,7 +25,7 @@ interface EffectQueue {
   readonly slots: Set<string>
   /** No other effect can begin before this date. */
   runAt: number
-  /** The predecessor may have been running its first effects. */
+  /** The previous leader may have been running the first effects of this queue. */
   isInherited: boolean
 }
 

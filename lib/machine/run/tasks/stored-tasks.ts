@@ -49,7 +49,7 @@ const nothing = new Uint8Array(0)
 const errorLengthMax = 600
 const retryMsMin = 1_000
 const retryMsMax = 3_600_000
-/** The row of the clock lags by at most this, so that it is seldom written. */
+/** The stored date lags by at most this time, so that it is seldom written. */
 const clockStepMs = 1_000
 
 export function newTask({ group, key, seed, due, hasFixedDate }: Pick<Task, NewTaskField>, date: number): Task {

@@ -44,7 +44,7 @@ interface TimerQueue {
   runAt: number
   /** No timer of this name runs before this time of the monotonic clock. */
   restsUntil: number
-  /** The predecessor may have been running its first timers. */
+  /** The previous leader may have been running the first timers of this queue. */
   isInherited: boolean
 }
 
