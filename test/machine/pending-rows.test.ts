@@ -70,3 +70,16 @@ for (const reverse of [false, true]) {
     }
   })
 }
+
+t.test('scans still skip the uncommitted deletions after another change is applied', async t => {
+  const { pending, cost } = setUp(500)
+  pending.put('other', value)
+  const earlier = pending.keep()
+  for (let number = 0; number < 499; number++) pending.put(keyOf(number), null)
+  pending.keep()
+  const first = (): string[] => keysOf(firstRows(pending.scan({ from: '', to: 'z' }), 1))
+  first()
+  pending.onApplied(earlier)
+  cost.rows = 0
+  t.strictSame([first(), cost.rows], [[keyOf(499)], 2])
+})
