@@ -14,7 +14,15 @@ import { locateNode } from '../../lib/server/locate-node.ts'
 import { startServer } from '../../lib/server/server.ts'
 import { createStateDatabase } from '../../lib/storage/files/compat/state-database.ts'
 import { authKey, isRowKey, rowKind } from '../../lib/storage/rows/row-format.ts'
-import { copyOf, directoryOf, optionsFor, pictureOf, runNode, toOldState } from '../helpers/cluster/data-directories.ts'
+import {
+  copyOf,
+  directoryOf,
+  optionsFor,
+  pictureOf,
+  removeUnusedTables,
+  runNode,
+  toOldState
+} from '../helpers/cluster/data-directories.ts'
 import { replaceFunction } from '../helpers/replace-function.ts'
 import { eventually } from '../helpers/time/real-time.ts'
 
@@ -62,6 +70,7 @@ const filled = (async () => {
     t.ok(await eventually(() => server.status().firstIndex > 1))
   })
   await runNode(options, client => Promise.all(rewritten.map(key => client.put(key, `new ${value}`))))
+  await removeUnusedTables(directory)
   return options
 })()
 

@@ -72,11 +72,15 @@ export async function filledDirectory(directory: string, starts = 3): Promise<Se
       }
     })
   }
-  // Opening removes the tables that the last run no longer used: corruption of these would change nothing.
+  await removeUnusedTables(directory)
+  return options
+}
+
+/** A node that stops during a merge leaves tables behind, whose corruption would change nothing. */
+export async function removeUnusedTables(directory: string): Promise<void> {
   const state = createStateFiles(join(directory, 'state-1'))
   await toPromise(done => state.open(done))
   await toPromise(done => state.close(done))
-  return options
 }
 
 /**
