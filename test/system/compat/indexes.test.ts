@@ -6,7 +6,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { t } from 'tap'
 import { createCollection, oneOf } from '../../../lib/collection/collection.ts'
 import { retryAfterFailureMs } from '../../../lib/collection/definition/declaration.ts'
-import { connect } from '../../../lib/index.ts'
 import { compareSurvivors, recoverCluster } from '../../../lib/offline/recover.ts'
 import { account, checkedIndexes, declareIndex } from '../../helpers/cluster/indexed-accounts.ts'
 import { RealCluster, statusOnce } from '../../helpers/cluster/real-cluster.ts'
@@ -68,11 +67,9 @@ t.test('released clients keep an index right, see no entries, and do not retry a
 t.test('a node of 0.5.0 refuses a list, and applies a transaction that has read one elsewhere', async t => {
   const { launcher } = await releasedProgram(releaseNamed('90e521a8'))
   const cluster = await RealCluster.startInProcess(t, { size: 2, programs: { n2: [launcher] } })
-  const [current, older] = ['n1', 'n2'].map(id => {
-    const db = connect([cluster.address(id)], { timeout: '30s' })
-    t.teardown(() => db.close())
-    return createCollection(db, 'p/', 'json', { indexes: { author: ['author', 'at'] } })
-  })
+  const [current, older] = ['n1', 'n2'].map(id =>
+    createCollection(cluster.clientOf(id), 'p/', 'json', { indexes: { author: ['author', 'at'] } })
+  )
   await cluster.client().cluster.transferLeader('n1')
   await current!.ready()
   for (const at of [0, 1, 2]) await current!.put(String(at), { author: at % 2, at, likes: 0 })
