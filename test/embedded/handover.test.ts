@@ -163,7 +163,7 @@ void t.test('a call is a visit while a request of HTTP/2 is open', { skip }, asy
   const session = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
   await once(session.request().resume(), 'close')
   session.close()
-  await once(server.close(), 'close')
+  await new Promise(resolve => server.close(resolve))
   clock.at = 2
   visits.noteCall()
   watching.abort()
