@@ -1,0 +1,58 @@
+// A call ignores reservations once its own patience has ended. The impatience of other calls neither takes its
+// reservations away for good, nor prolongs its wait. In virtual time.
+import { t } from 'tap'
+import type { Client } from '../../../lib/client/client.ts'
+import { Crowd, never, raise, upTo } from './crowd.ts'
+
+const raised = (value: string | null): string => String(Number(value ?? 0) + 1)
+
+t.test('a slow call reserves again after it has lost a run that an impatient call has forced', async t => {
+  const crowd = await Crowd.start()
+  await crowd.hold(crowd.db(0), ['key'], crowd.sleep(680))
+  let runs = 0
+  const slow = crowd.db(1).transact(tx => (runs++, raise(tx, 'key').then(() => crowd.sleep(30))), { timeout: 20_000 })
+  // The update ends its wait at 250 ms, and the put falls into the run that the slow call must make then.
+  const impatient = crowd.sleep(100).then(() => crowd.db(1).update('key', raised, { timeout: 200 }))
+  const put = crowd.sleep(265).then(() => crowd.db(2).put('key', '0'))
+  await crowd.sim.end(put)
+  await crowd.beside(() => crowd.db(0).update('key', raised, { timeout: 20_000 }), 5, Promise.all([slow, impatient]))
+  t.equal(runs, 3)
+})
+
+t.test('a holder that hangs fails no call, also if the calls arrive one after the other', async t => {
+  for (const isPipelined of [true, false]) {
+    for (const everyMs of [3, 20, 70]) {
+      const crowd = await Crowd.start()
+      await crowd.hold(crowd.db(0), ['key'])
+      const change = isPipelined ? raised : (value: string | null) => crowd.sleep(1).then(() => raised(value))
+      const call = (db: Client): Promise<unknown> => db.update('key', change, { timeout: 500 })
+      const calls = upTo(8).map(at => crowd.sleep((at >> 1) * everyMs).then(() => call(crowd.db(1 + (at % 2)))))
+      const failed = (await crowd.sim.end(Promise.allSettled(calls))).filter(({ status }) => status === 'rejected')
+      t.equal(failed.length, 0, `every ${everyMs} ms, ${isPipelined ? 'in pipelines' : 'alone'}`)
+    }
+  }
+})
+
+t.test('a call whose own patience has ended never waits again, although another call has got its turn', async t => {
+  const crowd = await Crowd.start()
+  const db = crowd.db(1)
+  await crowd.hold(crowd.db(0), ['key'], crowd.sleep(800))
+  let runs = 0
+  const hurried = db.update(
+    'key',
+    async value => {
+      await crowd.sleep(++runs === 2 ? 80 : 1)
+      return raised(value)
+    },
+    { timeout: 500 }
+  )
+  // The second run lasts from 375 to 455 ms, and the holder commits at 400 ms. A call that ends its wait at 410 ms
+  // clears the way for one with a reservation. Then another client reserves the key, and hangs.
+  const clearing = crowd.sleep(335).then(() => db.update('key', raised, { timeout: 100 }))
+  const orderly = crowd.sleep(340).then(() => db.update('key', value => crowd.sleep(1).then(() => raised(value))))
+  let hangingRuns = 0
+  const hang = (): Promise<string> => (++hangingRuns === 1 ? crowd.sleep(20).then(() => '0') : never)
+  void crowd.sleep(405).then(() => crowd.db(2).update('key', hang))
+  await crowd.sim.end(Promise.all([hurried, clearing, orderly]))
+  t.strictSame([runs, hangingRuns], [3, 2])
+})
