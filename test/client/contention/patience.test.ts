@@ -33,26 +33,66 @@ t.test('a holder that hangs fails no call, also if the calls arrive one after th
   }
 })
 
-t.test('a call whose own patience has ended never waits again, although another call has got its turn', async t => {
+t.test(
+  'a call whose own patience has ended does not begin its wait anew, although another call has got its turn',
+  async t => {
+    const crowd = await Crowd.start()
+    const db = crowd.db(1)
+    await crowd.hold(crowd.db(0), ['key'], crowd.sleep(800))
+    let runs = 0
+    const hurried = db.update(
+      'key',
+      async value => {
+        await crowd.sleep(++runs === 2 ? 80 : 1)
+        return raised(value)
+      },
+      { timeout: 500 }
+    )
+    // The second run lasts from 375 to 455 ms, and the holder commits at 400 ms. A call that ends its wait at 410 ms
+    // clears the way for one with a reservation. Then another client reserves the key, and hangs.
+    const clearing = crowd.sleep(335).then(() => db.update('key', raised, { timeout: 100 }))
+    const orderly = crowd.sleep(340).then(() => db.update('key', value => crowd.sleep(1).then(() => raised(value))))
+    let hangingRuns = 0
+    const hang = (): Promise<string> => (++hangingRuns === 1 ? crowd.sleep(20).then(() => '0') : never)
+    void crowd.sleep(405).then(() => crowd.db(2).update('key', hang))
+    await crowd.sim.end(Promise.all([hurried, clearing, orderly]))
+    t.strictSame([runs, hangingRuns], [3, 2])
+  }
+)
+
+t.test('a slow call whose patience has ended commits beside quick ones once the hung reservation expires', async t => {
   const crowd = await Crowd.start()
-  const db = crowd.db(1)
-  await crowd.hold(crowd.db(0), ['key'], crowd.sleep(800))
+  await crowd.hold(crowd.db(0), ['key'])
+  const call = (db: Client, ms: number): Promise<void> =>
+    db.transact(tx => raise(tx, 'key').then(() => crowd.sleep(ms)), { timeout: 1_250 })
+  const quick = upTo(100).map(at => crowd.sleep(15 * at).then(() => call(crowd.db(1), 1)))
+  await crowd.sim.end(Promise.all([call(crowd.db(2), 40), ...quick]))
+  t.equal((await crowd.sim.end(crowd.db(1).get('key')))?.value, '101')
+})
+
+t.test('a call that has lost a run without a reservation keeps the time for its next run', async t => {
+  const crowd = await Crowd.start()
+  await crowd.hold(crowd.db(0), ['key'])
+  // The second run begins at 310 ms and loses to the put. The third one fits only if it begins at once.
   let runs = 0
-  const hurried = db.update(
-    'key',
-    async value => {
-      await crowd.sleep(++runs === 2 ? 80 : 1)
-      return raised(value)
-    },
-    { timeout: 500 }
-  )
-  // The second run lasts from 375 to 455 ms, and the holder commits at 400 ms. A call that ends its wait at 410 ms
-  // clears the way for one with a reservation. Then another client reserves the key, and hangs.
-  const clearing = crowd.sleep(335).then(() => db.update('key', raised, { timeout: 100 }))
-  const orderly = crowd.sleep(340).then(() => db.update('key', value => crowd.sleep(1).then(() => raised(value))))
-  let hangingRuns = 0
-  const hang = (): Promise<string> => (++hangingRuns === 1 ? crowd.sleep(20).then(() => '0') : never)
-  void crowd.sleep(405).then(() => crowd.db(2).update('key', hang))
-  await crowd.sim.end(Promise.all([hurried, clearing, orderly]))
-  t.strictSame([runs, hangingRuns], [3, 2])
+  const call = crowd.db(1).transact(tx => raise(tx, 'key').then(() => crowd.sleep(++runs === 1 ? 1 : 40)), {
+    timeout: 408
+  })
+  await crowd.sim.end(Promise.all([call, crowd.sleep(330).then(() => crowd.db(2).put('key', '0'))]))
+  t.equal(runs, 3)
+})
+
+t.test('calls that lose their patience in the backlog do not all run at once', async t => {
+  const crowd = await Crowd.start()
+  await crowd.hold(crowd.db(0), ['key'])
+  let [runs, running, peak] = [0, 0, 0]
+  const change = async (value: string | null): Promise<string> => {
+    running++
+    if (++runs > 50) peak = Math.max(peak, running)
+    await crowd.sleep(1)
+    running--
+    return raised(value)
+  }
+  await crowd.sim.end(Promise.all(upTo(50).map(() => crowd.db(1).update('key', change, { timeout: 1_000 }))))
+  t.equal(peak, 2, 'only a call whose patience ends in the schedule passes a running one')
 })
