@@ -1,5 +1,5 @@
 // Parses and formats durations: `150ms`, `5s`, `2m`, `1.5h`.
-import { durationMsMax, millisecondsOf } from './duration.ts'
+import { durationMsMax, durationUnitsText, millisecondsOf } from './duration.ts'
 import { UsageError } from './usage-error.ts'
 
 /**
@@ -15,7 +15,9 @@ export function parseDuration(text: string | undefined, longestMs = durationMsMa
   // 0 can have a meaning of its own, which a short duration does not have.
   const ms = exact > 0 ? Math.max(1, Math.round(exact)) : exact
   if (Number.isNaN(ms))
-    throw new UsageError(`'${text}' is not a duration: write a number and a unit, such as 150ms, 5s or 2m`)
+    throw new UsageError(
+      `'${text}' is not a duration: write a number and a unit, such as 150ms, 5s or 2m ${durationUnitsText}`
+    )
   if (ms > longestMs) {
     throw new UsageError(`'${text}' is too long: the longest duration is ${Math.floor(longestMs / 86_400_000)} days`)
   }

@@ -9,6 +9,8 @@ const pattern = new RegExp(
   String.raw`^(?=\d)${['d', 'h', 'm', 's', 'ms'].map(unit => `(?:${number}${unit})?`).join(String.raw`\s?`)}$`
 )
 const unitsMs = [86_400_000, 3_600_000, 60_000, 1_000, 1]
+/** Each message about a wrong duration has this remark. */
+export const durationUnitsText = '(the units are ms, s, m, h and d)'
 
 /** Milliseconds of a duration; NaN for any other text. */
 export function millisecondsOf(text: string): number {

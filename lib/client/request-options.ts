@@ -1,6 +1,6 @@
 // Parses options that the cluster checks: conditions and leases of writes, and the consistency of reads.
 
-import { millisecondsOf } from '../base/duration.ts'
+import { durationUnitsText, millisecondsOf } from '../base/duration.ts'
 import { refuseInput, StrettoError } from '../base/errors.ts'
 import { type Consistency, consistencies } from '../protocol/client.ts'
 import { type Fencing, ttlMsMax, ttlMsMin } from '../protocol/kv/commands.ts'
@@ -54,7 +54,7 @@ export function ttlOf(ttl: Duration): number {
   const ms = typeof ttl === 'string' ? millisecondsOf(ttl) : ttl
   const ttlMs = typeof ms === 'number' ? Math.ceil(ms) : Number.NaN
   if (ttlMs >= ttlMsMin) return Math.min(ttlMs, ttlMsMax)
-  refuseInput(`ttl must be at least ${ttlMsMin} ms, or a string such as '10s' or '30d'`)
+  refuseInput(`ttl must be at least ${ttlMsMin} ms, or a string such as '10s' or '30d' ${durationUnitsText}`)
 }
 
 /** @throws StrettoError BAD_REQUEST */

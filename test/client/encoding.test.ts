@@ -168,6 +168,7 @@ void t.test('durations and counts', t => {
       'BAD_REQUEST',
       String(wrong)
     )
+  t.throws(() => parseMs('1w', 'timeout'), /the units are ms, s, m, h and d/)
   t.equal(parseMs(Number.POSITIVE_INFINITY, 'timeout'), 2_147_483_647)
   t.equal(parseCount(0, 'limit', 0), 0)
   t.equal(
