@@ -154,12 +154,31 @@ t.test('a cursor survives JSON and the deletion of its row, and fits nothing els
     await put([all[2], undefined])
     const second = await page('b', { cursor })
     t.strictSame([keysOf([...first.entries, ...second.entries]), second.cursor], [all.slice(1, 5), null])
-    t.strictSame(keysOf((await page('c', { cursor })).entries), [all[5]], 'it stays within the selection')
+    if (index === null)
+      t.strictSame(keysOf((await page('c', { cursor })).entries), [all[5]], 'it stays within the selection')
     for (const bad of [cursor.slice(0, -2), `${cursor}!`, 'undefined', 0, {}])
       await t.rejects(page('b', { cursor: bad }), { code: 'BAD_REQUEST', reason: 'bad-cursor' })
     await t.rejects(ask('page', { limit: 1, cursor }, 'two'), { code: 'BAD_REQUEST', reason: 'bad-cursor' })
     await t.rejects(page('b', { limit: undefined }), /limit/)
   }
+})
+
+t.test('a cursor is refused with another `where`, and stays valid with other `bounds`', async t => {
+  const { put, ask } = machineWith({ indexes: { one: [{ field: '-room', ignoreCase: true }, 'at'] } })
+  await put(...numbered(['a', 'bb', 'bb', 'bb', 'c'].map((room, at) => ({ room, at }))))
+  const where = { room: 'BB' }
+  const { cursor } = (await ask('page', { where, limit: 1 })) as Page
+  const next = async (query: object) => keysOf(((await ask('page', { ...query, cursor, limit: 9 })) as Page).entries)
+  for (const room of ['a', 'b', 'bbb', 'c', null])
+    for (const reverse of [false, true])
+      await t.rejects(next({ where: { room }, reverse }), { code: 'BAD_REQUEST', reason: 'bad-cursor' })
+  const valid = [
+    { where: { room: 'bb' } },
+    { where, bounds: { at: { gt: 2 } } },
+    { where, bounds: { at: { lt: 1 } } },
+    {}
+  ]
+  t.strictSame(await Promise.all(valid.map(next)), [[2, 3], [3], [], [2, 3, 0]])
 })
 
 t.test('a wrong value is invalid input, and a wrong field is a bug', async t => {

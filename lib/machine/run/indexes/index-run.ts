@@ -68,7 +68,8 @@ export class IndexRun {
 
   page(index: ReleaseIndex, query: RowIndexSelection & RowPaging): PageOfRows<unknown, RowKey> {
     rejectUnknownOptions(query, ['where', 'bounds', 'reverse', 'limit', 'cursor'])
-    return pageSelected(this.#select(index, index.shape.positionsOf(query)), query)
+    const fixed = index.shape.positionsOf({ ...query, bounds: {} }).from
+    return pageSelected(this.#select(index, index.shape.positionsOf(query)), query, fixed)
   }
 
   count(index: ReleaseIndex, query: RowIndexSelection & { readonly limit?: number } = {}): number {

@@ -45,10 +45,11 @@ export function listSelected(handle: string, selected: SelectedRows, limit?: num
   throw new RangeError(`${handle}.list has found more than ${unlimitedRowsMax} rows: give it a limit`)
 }
 
-export function pageSelected(selected: SelectedRows, paging: RowPaging): PageOfRows<unknown, RowKey> {
+/** @param fixed - The beginning that `where` gives all positions. A cursor without it belongs to another list. */
+export function pageSelected(selected: SelectedRows, paging: RowPaging, fixed = ''): PageOfRows<unknown, RowKey> {
   const { owner, prefix, positions, decode } = selected
   const [limit, cursor, reverse] = [parseCount(paging.limit, 'limit', 1), paging.cursor ?? '', paging.reverse ?? false]
-  const rest = cursor === '' ? positions : commonRange(positions, rangeAfter(positionIn(cursor, owner), reverse))
+  const rest = cursor === '' ? positions : commonRange(positions, rangeAfter(positionIn(cursor, owner, fixed), reverse))
   const entries: DecodedRow[] = []
   let last = ''
   for (const stored of scanSelected({ ...selected, positions: rest }, reverse)) {
@@ -65,9 +66,11 @@ function cursorAt(position: string, owner: string): string {
   return bytes.toString('base64url')
 }
 
-function positionIn(cursor: unknown, owner: string): string {
+function positionIn(cursor: unknown, owner: string, fixed: string): string {
   const isText = typeof cursor === 'string' && cursor.length <= cursorLengthMax
   const position = isText ? Buffer.from(cursor, 'base64url').toString('latin1', checksumBytes) : ''
-  if (cursor === cursorAt(position, owner)) return position
-  refuseInput('the cursor is malformed, or belongs to another table or index', { reason: 'bad-cursor' })
+  if (cursor !== cursorAt(position, owner))
+    refuseInput('the cursor is malformed, or belongs to another table or index', { reason: 'bad-cursor' })
+  if (position.startsWith(fixed)) return position
+  refuseInput('the cursor belongs to another `where`: begin again without a cursor', { reason: 'bad-cursor' })
 }
