@@ -56,15 +56,19 @@ type Where<Row, Key, Given, Rest> = { readonly [Name in NameOf<Given> & string]:
 }
 
 /** `where` has the first fields, and `bounds` limits the next one. */
-type Selection<Row, Key, Fields, Given = never> = Fields extends readonly [infer Next, ...infer Rest]
+type Bounded<Row, Key, Fields, Given = never> = Fields extends readonly [infer Next, ...infer Rest]
   ?
       | (([Given] extends [never]
-          ? { readonly where?: Where<Row, Key, never, Fields[number]> }
+          ? { readonly where?: Where<Row, Key, never, Fields[number]> | undefined }
           : { readonly where: Where<Row, Key, Given, Fields[number]> }) & {
-          readonly bounds?: { readonly [Name in NameOf<Next> & string]: Bounds<ValueOf<Row, Key, Name>> }
+          readonly bounds?: { readonly [Name in NameOf<Next> & string]: Bounds<ValueOf<Row, Key, Name>> } | undefined
         })
-      | Selection<Row, Key, Rest, Given | Next>
-  : { readonly where: Where<Row, Key, Given, never>; readonly bounds?: never }
+      | Bounded<Row, Key, Rest, Given | Next>
+  : { readonly where: Where<Row, Key, Given, never>; readonly bounds?: undefined }
+
+/** Without `bounds`, the number of fields in `where` need not be known before the call. */
+type Selection<Row, Key, Fields> = Bounded<Row, Key, Fields> | Unbounded<Bounded<Row, Key, Fields>>
+type Unbounded<All> = { readonly where?: All['where' & keyof All] | undefined; readonly bounds?: undefined }
 
 /** Which page of a table or an index `page` returns. */
 export interface RowPaging {

@@ -1,7 +1,9 @@
 // Generic machines and shared helpers keep their types. `npm run check` fails if they do not.
 import { t } from 'tap'
-import { defineMachine, type ReadContext, type RuleContext, refusal, table } from '../../lib/machine/machine.ts'
+import type { startNode } from '../../lib/embedded/node.ts'
+import { defineMachine, effect, type ReadContext, type RuleContext, refusal, table } from '../../lib/machine/machine.ts'
 import { testMachine } from '../../lib/machine/testing/test-machine.ts'
+import type { simulate } from '../../lib/sim/simulate.ts'
 
 async function echo<Value>(value: Value): Promise<Value[]> {
   const functions = { get: () => value }
@@ -20,4 +22,86 @@ t.test('a helper can refuse without the type of the refusals', async t => {
   const { call, query } = testMachine(defineMachine({ state, refusals, commands: { check }, queries: { find } }))
   await t.rejects(call.check(''), { code: 'EMPTY' })
   await t.rejects(query.find('a'), { code: 'MISSING' })
+})
+
+t.test('a handler may return a literal, and only a declared one', async t => {
+  const machine = defineMachine({
+    state: {
+      statuses: table<string>(),
+      charge: effect<string, 'succeeded' | 'declined'>(),
+      refund: effect<string, { status: 'done'; codes: [200, true]; lines: { kind: 'fee' }[] }>()
+    },
+    commands: { pay: ({ state }, id: string) => state.charge(id) },
+    results: { charge: ({ state }, id, result) => state.statuses.set(id, result.ok ? result.value : result.cause) },
+    queries: { status: ({ state }, id: string) => state.statuses.get(id) }
+  })
+  const [dataDir, workload, refund] = ['data', async () => {}, () => Promise.reject(new Error('no'))]
+  void ((start: typeof startNode, run: typeof simulate) => [
+    start({ dataDir, machine, effects: { charge: async () => 'succeeded', refund } }),
+    start({ dataDir, machine, effects: { charge: async (_id: string) => 'succeeded', refund } }),
+    start({ dataDir, machine, effects: { charge: _id => Promise.resolve('succeeded'), refund } }),
+    start({
+      dataDir,
+      machine,
+      effects: { charge: (id, { attempt }) => (id.length > attempt ? 'declined' : 'succeeded'), refund }
+    }),
+    start({ dataDir, machine, effects: { charge: async _id => 'succeeded', refund } }),
+    start({ dataDir, machine, effects: { charge: _id => 'succeeded', refund } }),
+    start({ dataDir, machine, effects: { charge: id => (id ? 'declined' : Promise.resolve('succeeded')), refund } }),
+    start({ dataDir, machine, effects: { charge: _id => new Promise(resolve => resolve('succeeded')), refund } }),
+    start({
+      dataDir,
+      machine,
+      effects: {
+        charge: { handler: () => 'declined', concurrency: 2 },
+        refund: async () => ({ status: 'done', codes: [200, true], lines: [{ kind: 'fee' }] })
+      }
+    }),
+    run({ machine, workload, effects: { charge: async () => 'succeeded' } }),
+    run({ machine, workload, effects: { refund: () => ({ status: 'done', codes: [200, true], lines: [] }) } }),
+    // @ts-expect-error -- the value is not declared
+    start({ dataDir, machine, effects: { charge: async () => 'paid', refund } }),
+    // @ts-expect-error -- a handler is missing
+    start({ dataDir, machine, effects: { refund } }),
+    // @ts-expect-error -- the effect is not declared
+    start({ dataDir, machine, effects: { charge: refund, refund, mail: refund } }),
+    // @ts-expect-error -- the effect is not declared
+    run({ machine, workload, effects: { refund, mail: refund } })
+  ])
+  const { call, query, settle } = testMachine(machine, { effects: { charge: async () => 'succeeded' } })
+  await call.pay('a')
+  await settle()
+  t.equal(await query.status('a'), 'succeeded')
+})
+
+t.test('`where` and `bounds` may depend on an optional input', async t => {
+  const invoices = table<{ status: 'open' | 'paid'; cents: number }>().indexed({
+    indexes: { status: ['status', 'cents'] }
+  })
+  const machine = defineMachine({
+    state: { invoices },
+    commands: { add: ({ state }, status: 'open' | 'paid') => state.invoices.set(status, { status, cents: 5 }) },
+    queries: {
+      counts({ state }, status?: 'open' | 'paid') {
+        const index = state.invoices.by.status
+        const where = status && { status }
+        const either = status ? { status } : {}
+        // @ts-expect-error -- without `where`, the bounds would not be those of the next field
+        void (() => index.count({ where, bounds: { cents: { gt: 1 } } }))
+        // @ts-expect-error -- the first field is missing
+        void (() => index.count({ where: { cents: 5 } }))
+        return [
+          index.count({ where }),
+          index.count({ where: either }),
+          index.list({ where: status ? { status } : {} }).length,
+          index.page({ ...(status && { where: { status, cents: 5 } }), limit: 9 }).entries.length,
+          index.count({ bounds: status && { status: { gte: status } } })
+        ]
+      }
+    }
+  })
+  const { call, query } = testMachine(machine)
+  for (const status of ['open', 'paid'] as const) await call.add(status)
+  t.strictSame(await query.counts(), [2, 2, 2, 2, 2])
+  t.strictSame(await query.counts('paid'), [1, 1, 1, 1, 1])
 })
