@@ -11,7 +11,7 @@ export interface Mail {
 }
 
 const holdFor = process.env['HOLD'] ?? '2m'
-const Order = v.object({ id: v.pipe(v.string(), v.regex(/^[A-E][1-8]$/)), buyer: v.pipe(v.string(), v.email()) })
+const Order = v.strictObject({ id: v.pipe(v.string(), v.regex(/^[A-E][1-8]$/)), buyer: v.pipe(v.string(), v.email()) })
 
 export const tickets = defineMachine({
   state: {

@@ -2,7 +2,7 @@
 // keeps its behaviour and warns. A warning names the call and the remedy, but no key or value, which may be secret.
 import { warn } from '../../base/process/warn.ts'
 
-/** The warnings of this process, by call. Their number is bounded, because no text contains data of the caller. */
+/** The warnings of this process, by call. Whoever builds a text from input must limit their number. */
 export const reportedMistakes = new Map<string, Set<string>>()
 
 /** Warns once for each call and text. A mistake is in the program, so a further client does not repeat it. */
