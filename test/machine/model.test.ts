@@ -16,7 +16,7 @@ for (let from = firstSeed; from < firstSeed + runs; from += runsPerTest) {
   t.test(`a leader follows the model in ${runsPerTest} runs from seed ${from}`, async t => {
     for (let seed = from; seed < from + runsPerTest; seed++) {
       const draws = new Draws(seed)
-      t.doesNotThrow(() => new ModelRun(draws).check(), `FC_SEED=${seed}, with: ${[...draws.faults].join(', ')}`)
+      await t.resolves(new ModelRun(draws).check(), `FC_SEED=${seed}, with: ${[...draws.faults].join(', ')}`)
       for (const situation of draws.reached) reached.add(situation)
     }
   })
@@ -26,15 +26,19 @@ t.test('results and fates are true, and all tasks and live queries catch up, aft
   t.strictSame([...reached].sort(), [
     'a cancelled call',
     'a final failure',
+    'a live answer at a client',
     'a read error',
     'a refusal for lack of space',
     'a refused request that has taken effect',
     'a repeated effect',
     'a request with several records',
     'a stored result',
+    'an aborted call',
     'an index that is being built',
     'an interrupted read',
     'an outdated changeset',
+    'an unknown fate that was applied',
+    'an unknown fate that was not applied',
     'the limit of credit',
     'the limit of unapplied bytes'
   ])

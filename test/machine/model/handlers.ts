@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Env } from '../../../lib/base/env.ts'
 import type { EffectAttempt } from '../../../lib/machine/machine.ts'
 import type { Draws } from './draws.ts'
-import { attemptsMax, type EffectName, effectNames, intendedBug } from './scripts.ts'
+import { attemptsMax, type EffectName, effectNames, hasDerivedId, intendedBug } from './scripts.ts'
 import type { SequentialModel } from './sequential-model.ts'
 
 interface HandlerCall extends EffectAttempt {
@@ -44,7 +44,8 @@ export class Handlers {
       const calls = this.#calls.filter(call => call.data === data)
       const hasSucceeded = calls.at(-1)?.state === 'succeeded'
       const result = this.#model.results.get(data)
-      if (result === undefined) assert.ok(isWithdrawn || (name === 'mail' && hasSucceeded), `${name} ${data} has ended`)
+      if (result === undefined)
+        assert.ok(isWithdrawn || (hasDerivedId(name) && hasSucceeded), `${name} ${data} has ended`)
       else if (result.ok) assert.ok(hasSucceeded && result.value === data, 'a rule gets the value of the handler')
       else if (result.cause === 'lost') assert.ok(this.#mayLoseAttempts)
       else {
@@ -63,8 +64,9 @@ export class Handlers {
     this.#check(call)
     this.#calls.push(call)
     const draws = this.#draws
-    // A second attempt begins after most faults have ended.
-    const fails = draws.strikes('failing tasks', 0.4) || (call.attempt === 2 && draws.chance(0.5))
+    // Many attempts begin after the other faults have ended.
+    const fails =
+      call.attempt === 2 ? draws.chance(0.5) : call.attempt === 1 && draws.has('failing tasks') && draws.chance(0.5)
     const end = fails ? draws.pick(['failed', 'failed', 'running']) : 'succeeded'
     if (end !== 'running' && draws.chance(0.3)) {
       call.state = end
@@ -90,6 +92,7 @@ export class Handlers {
     const running = this.#calls.filter(call => call.name === name && isRunning(call))
     if (earlier.length > 0) this.#draws.reached.add('a repeated effect')
     expect(this.#model.effects.get(data)?.id === id, 'an effect is committed, and has its id and data')
+    expect(this.#model.effects.get(data)?.name === name, 'an effect reaches the handler of its name')
     expect(!this.#model.results.has(data), 'no call follows the result')
     expect(running.length < concurrency, 'effects keep their concurrency')
     expect(!running.some(call => call.id === id), 'an effect does not run beside itself')

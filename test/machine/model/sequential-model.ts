@@ -3,12 +3,16 @@ import assert from 'node:assert/strict'
 import type { EffectResult } from '../../../lib/machine/machine.ts'
 import {
   type EffectName,
+  hasDerivedId,
   type JournalEntry,
   type Operation,
   operationsOn,
   type Read,
+  type Row,
   roundedDate,
-  type Trace
+  type Trace,
+  tableNames,
+  uniqueFields
 } from './scripts.ts'
 
 export class SequentialModel {
@@ -17,29 +21,38 @@ export class SequentialModel {
   /** All requested effects by their data. One that was cancelled or replaced need not run, but may have begun. */
   effects = new Map<string, { readonly name: EffectName; readonly id: string; readonly isWithdrawn: boolean }>()
   readonly results = new Map<string, EffectResult>()
-  /** The script that has succeeded with each idempotency key. All calls of a run are within one day. */
+  /** The call that has succeeded with each idempotency key. All calls of a run are within one day. */
   readonly receipts = new Map<string, { readonly id: string; readonly result: unknown }>()
   journalLength = 0
   timerDelayMsMax = 0
-  #rows = new Map<number, number>()
-  #seats = new Map<number, number>()
+  #tables = { rows: new Map<number, Row>(), rows2: new Map<number, Row>() }
 
   read(read: Read): unknown {
-    if (read.kind === 'get') return this.#rows.get(read.key)
     if (read.kind === 'due') return this.timers.get(`${read.name} ${read.key}`)?.due
+    if (read.kind === 'get') return this.#tables[read.table].get(read.key)?.count
+    const all = [...this.#tables[read.table]].sort(([one], [other]) => one - other)
+    if (read.kind === 'find') return all.filter(([, row]) => row[read.field] === read.seat).map(([key]) => key)
     const { from, to, reverse, limit } = read.selection
-    const all = [...this.#rows].sort(([one], [other]) => one - other)
+    const counts = all.map(([key, { count }]) => [key, count] as const)
     const rows =
       read.kind === 'list'
         ? all.filter(([key]) => key >= from && key < to)
-        : all.filter(([, count]) => count >= from).sort(([, one], [, other]) => one - other)
-    return (reverse ? rows.toReversed() : rows).slice(0, limit)
+        : counts.filter(([, count]) => count >= from).sort(([, one], [, other]) => one - other)
+    const selected = (reverse ? rows.toReversed() : rows).slice(0, limit)
+    return read.kind === 'count' ? selected.length : selected
   }
 
-  givesSeatTwice(operations: readonly Operation[]): boolean {
-    const seats = new Map(this.#seats)
-    for (const each of operations) if (each.kind === 'seat') seats.set(each.key, each.seat)
-    return new Set(seats.values()).size < seats.size
+  /** Returns the unique fields in which two rows of one table would be equal after these operations. */
+  duplicatedFields(operations: readonly Operation[]): string[] {
+    return this.#tentatively(() => {
+      for (const each of operations) if ('table' in each) this.#performOne(each, '', 0, undefined)
+      return uniqueFields.filter(field =>
+        tableNames.some(table => {
+          const seats = [...this.#tables[table].values()].flatMap(row => row[field] ?? [])
+          return new Set(seats).size < seats.length
+        })
+      )
+    })
   }
 
   /** Throws unless the rule has seen what the model sees. */
@@ -49,13 +62,7 @@ export class SequentialModel {
   }
 
   performAndUndo(id: string, operations: readonly Operation[], trace: Trace): void {
-    const [rows, seats] = [new Map(this.#rows), new Map(this.#seats)]
-    const [timers, effects] = [new Map(this.timers), new Map(this.effects)]
-    this.perform(id, operations, trace)
-    this.#rows = rows
-    this.#seats = seats
-    this.timers = timers
-    this.effects = effects
+    this.#tentatively(() => this.perform(id, operations, trace))
   }
 
   onJournalEntry(entry: JournalEntry): void {
@@ -63,9 +70,20 @@ export class SequentialModel {
     else {
       assert.ok(!this.results.has(entry.data), 'a result reaches its rule once')
       assert.equal(entry.result.id, this.effects.get(entry.data)?.id)
+      assert.equal(entry.name, this.effects.get(entry.data)?.name)
       this.results.set(entry.data, entry.result)
     }
     this.perform(`${this.journalLength++}`, operationsOn(entry), entry)
+  }
+
+  #tentatively<Result>(change: () => Result): Result {
+    const tables = { rows: new Map(this.#tables.rows), rows2: new Map(this.#tables.rows2) }
+    const [timers, effects] = [new Map(this.timers), new Map(this.effects)]
+    const result = change()
+    this.#tables = tables
+    this.timers = timers
+    this.effects = effects
+    return result
   }
 
   #onTimer({ name, key, due, date }: Extract<JournalEntry, { key: number }>): void {
@@ -81,12 +99,18 @@ export class SequentialModel {
       case 'get':
       case 'list':
       case 'rank':
+      case 'count':
+      case 'find':
       case 'due':
         return this.read(operation)
       case 'add':
-        return void this.#rows.set(operation.key, (this.#rows.get(operation.key) ?? 0) + 1)
+      case 'seat': {
+        const row = this.#tables[operation.table].get(operation.key) ?? { count: 0 }
+        const change = operation.kind === 'seat' ? { [operation.field]: operation.seat } : { count: row.count + 1 }
+        return void this.#tables[operation.table].set(operation.key, { ...row, ...change })
+      }
       case 'delete':
-        return void this.#rows.delete(operation.key)
+        return void this.#tables[operation.table].delete(operation.key)
       case 'fill':
         return undefined
       case 'at':
@@ -96,17 +120,19 @@ export class SequentialModel {
       }
       case 'cancel':
         return void this.timers.delete(`${operation.name} ${operation.key}`)
-      case 'seat':
-        return void this.#seats.set(operation.key, operation.seat)
       case 'request':
-        return this.#request(operation.name, operation.name === 'mail' ? (seen as string) : `${operation.key}`, label)
+        return this.#request(
+          operation.name,
+          hasDerivedId(operation.name) ? (seen as string) : `${operation.key}`,
+          label
+        )
     }
   }
 
   #request(name: EffectName, id: string, data: string): string {
+    if (hasDerivedId(name)) assert.ok(![...this.effects.values()].some(each => each.id === id), 'a derived id is new')
     const previous = [...this.effects].findLast(([, effect]) => effect.name === name && effect.id === id)
     if (previous !== undefined && !this.results.has(previous[0])) {
-      assert.ok(name !== 'mail', 'each derived id is new')
       if (name === 'payment') return id
       this.effects.set(previous[0], { name, id, isWithdrawn: true })
     }

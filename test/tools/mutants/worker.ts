@@ -33,7 +33,7 @@ async function detect({ by, first, last }: Task): Promise<Finding | null> {
 }
 
 async function runWithFaults(by: SeededRuns, seed: number): Promise<void> {
-  if (by.workload === 'machine') return runMachineModel(seed)
+  if (by.workload === 'machine') return await runMachineModel(seed)
   const { faults, nodes = 3, clients = 3, durationMs = 20_000, schedule } = by
   const { violation } =
     by.workload === 'collections'
@@ -42,9 +42,9 @@ async function runWithFaults(by: SeededRuns, seed: number): Promise<void> {
   if (violation !== null) throw new Violation(violation.invariant, violation.message)
 }
 
-function runMachineModel(seed: number): void {
+async function runMachineModel(seed: number): Promise<void> {
   try {
-    new ModelRun(new Draws(seed)).check()
+    await new ModelRun(new Draws(seed)).check()
   } catch (error) {
     throw error instanceof AssertionError ? new Violation('IE5', error.message) : error
   }

@@ -34,7 +34,7 @@ export const strongFiles: readonly string[] = Object.entries({
   'sim/defined': 'limits',
   state: 'exactly-once session',
   'state/application': 'table-machine',
-  'state/kv': 'commands power-cut quotas transaction',
+  'state/kv': 'commands empty-ranges power-cut quotas transaction',
   'state/kv/auth': 'refusals',
   'state/kv/indexes': 'life readers',
   'state/kv/leases': 'lease-machine',
