@@ -103,24 +103,38 @@ async function run([first, ...rest]: readonly string[]): Promise<void> {
   await once(child, 'exit')
 }
 
-/** Splits a line like a shell, without variables and patterns. @throws UsageError */
+/** A part of a word: text in single quotes, text in double quotes, an escaped character, or a plain one. */
+const partPattern = /^(?:'([^']*)'|"((?:\\.|[^"\\])*)"|\\([\s'"\\])|([^'"]))/
+
+/**
+ * Splits a line like a shell, without variables and patterns. Unlike a shell, it keeps JSON and Windows paths as typed:
+ * a word that begins with a bracket is literal up to the closing one, and a backslash escapes only what needs it.
+ * @throws UsageError
+ */
 export function splitWords(line: string): string[] {
   const words: string[] = []
-  const pattern = /\s*((?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s'"\\])+)/gy
-  let end = 0
-  for (const match of line.matchAll(pattern)) {
-    end = match.index + match[0].length
-    words.push(
-      match[1]!.replaceAll(
-        /'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.)/g,
-        (_, plain?: string, quoted?: string, single?: string) => {
-          return plain ?? single ?? quoted!.replaceAll(/\\(["\\])/g, '$1')
-        }
-      )
-    )
+  for (let rest = line.trimStart(); rest !== ''; rest = rest.trimStart()) {
+    let word = /^[{[]/.test(rest) ? upToClosingBracket(rest) : ''
+    rest = rest.slice(word.length)
+    while (/^\S/.test(rest)) {
+      const [part, single, double, escaped, plain] = partPattern.exec(rest) ?? []
+      if (part === undefined) throw new UsageError(`a quotation mark is not closed: ${rest.trim()}`)
+      word += single ?? escaped ?? plain ?? double!.replaceAll(/\\(["\\])/g, '$1')
+      rest = rest.slice(part.length)
+    }
+    words.push(word)
   }
-  if (line.slice(end).trim() !== '') throw new UsageError(`a quotation mark is not closed: ${line.slice(end).trim()}`)
   return words
+}
+
+/** Brackets inside the strings of JSON do not count. @throws UsageError */
+function upToClosingBracket(text: string): string {
+  let depth = 0
+  for (const { 0: token, index } of text.matchAll(/"(?:\\.|[^"\\])*"?|[{}[\]]/g)) {
+    if ('{['.includes(token)) depth++
+    else if ('}]'.includes(token) && --depth === 0) return text.slice(0, index + 1)
+  }
+  throw new UsageError(`a bracket is not closed; close it, or put the word in single quotes: ${text.trim()}`)
 }
 
 /** Commands first, then their actions and options. Returns the completions and the text that they replace. */

@@ -3,6 +3,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import fc from 'fast-check'
 import { t } from 'tap'
 import { complete, splitWords } from '../../bin/prompt.ts'
 import { quotedForShell } from '../../bin/support/output/print.ts'
@@ -21,6 +22,18 @@ t.test('a line is split into words as in a shell', async t => {
   ])
   t.same(splitWords(`put a ''`), ['put', 'a', ''])
   t.throws(() => splitWords('put a "open'), /a quotation mark is not closed: "open/)
+})
+
+t.test('JSON and paths stay as typed', async t => {
+  const typed = ['{"a": "} \\" ]", "b": [1, {}]}', "[it's]", '[::1]:7001', '{user}/1', 'a{', 'C:\\temp\\new', 'C:\\']
+  t.strictSame(splitWords(typed.join(' ')), typed)
+  t.strictSame(splitWords(String.raw`a\\b \'c\" '{' [a]"b c"`), ['a\\b', `'c"`, '{', '[a]b c'])
+  for (const open of ['{"a": [1]', '["a]']) t.throws(() => splitWords(`put a ${open}`), /a bracket is not closed/)
+  const property = fc.property(fc.jsonValue(), value => {
+    const words = [JSON.stringify([value]), JSON.stringify({ value }, null, 1).replaceAll('\n', ''), '--prev']
+    return splitWords(words.join(' ')).join('\n') === words.join('\n')
+  })
+  t.doesNotThrow(() => fc.assert(property))
 })
 
 t.test('commands, actions and options are completed', async t => {
