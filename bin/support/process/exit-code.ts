@@ -71,7 +71,8 @@ export function errorLine(error: unknown): string {
   if (error instanceof VerbatimError) return error.message
   if (error instanceof StrettoError && error.fate === 'unknown') {
     const operation = error.operationId === undefined ? '' : ` (operation ${error.operationId})`
-    return `${errorText(error)}; the write may have been applied${operation}`
+    const [cause, outcome] = [errorText(error), 'the write may have been applied']
+    return (cause.includes(outcome) ? cause : `${cause}; ${outcome}`) + operation
   }
   const text = plainFileError(errorText(error))
   if (systemErrorCode(error) === 'ENOSPC') return `${text}: free disk space and retry`
