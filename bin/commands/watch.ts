@@ -35,7 +35,8 @@ export function watch(command: Command): void {
     `
 The command runs once for each change, one at a time. It gets the change as one line of JSON on standard input, and
 STRETTO_WATCH_TYPE, STRETTO_WATCH_KEY and STRETTO_WATCH_REVISION in its environment. The watch ends if the command fails, or if the
-next changes have been compacted.`
+next changes have been compacted. Processes that a successful command has left in the background keep running. Those of a
+command that fails or is interrupted are terminated.`
   )
   command.action(runWatch)
 }
@@ -77,7 +78,8 @@ async function runForEach(db: Client<Uint8Array>, watchOptions: Wanted, words: r
       const input = `${JSON.stringify(jsonOfChange(change, revision))}\n`
       command = new CommandGroup(words, { ...process.env, ...env }, input)
       const code = await command.exited
-      await command.end(stopGraceMs)
+      if (code === 0 && !signal.aborted) command.release()
+      else await command.end(stopGraceMs)
       // A later signal must not reach a process that got the id of this one.
       command = null
       signal.throwIfAborted()

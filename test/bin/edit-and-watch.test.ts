@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts, LocalCluster } from '../../bin/support/cluster/local-cluster.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
+import { isRunning } from '../helpers/cluster/is-running.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
 import { until } from '../helpers/time/awaited.ts'
@@ -58,6 +59,18 @@ t.test('edit and watch', async t => {
     t.equal(await editing.ended(), 0, editing.err)
     t.match(editing.err, `press Ctrl-C again to stop, which leaves your text in ${file}\n`)
     t.equal((await db.get('late'))?.value, 'two')
+  })
+
+  await t.test('only what a successful handler has started outlives the watch', async t => {
+    const { revision } = await db.put('exit/0', '')
+    await db.put('exit/9', '')
+    const handler = 'sleep 600 >/dev/null 2>&1 & echo $!; exit $(basename $STRETTO_WATCH_KEY)'
+    const watch = ['watch', 'exit/', '--prefix', '--from-revision', String(revision), ...end, '--', 'sh', '-c', handler]
+    const { code, out } = await runCli(watch)
+    const pids = out.trim().split('\n').map(Number)
+    t.equal(code, 9)
+    t.strictSame(pids.map(isRunning), [true, false])
+    process.kill(pids[0]!)
   })
 
   await t.test('a watch with a command fails when changes have been compacted', async t => {

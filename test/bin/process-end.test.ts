@@ -9,6 +9,7 @@ import { launcherFile } from '../../bin/launcher.ts'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { quotedForShell } from '../../bin/support/output/print.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
+import { isRunning } from '../helpers/cluster/is-running.ts'
 import { NodeProcess } from '../helpers/cluster/real-cluster.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
@@ -236,10 +237,6 @@ t.test('a node whose log output is not read serves requests and stops', async t 
 })
 
 /** False for zombies, too. */
-function isRunning(pid: number): boolean {
-  return /[^\sZ]/.test(spawnSync('ps', ['-o', 'state=', '-p', String(pid)], { encoding: 'utf8' }).stdout)
-}
-
 function isReady(address: string): Promise<boolean> {
   return fetch(`http://${address}/readyz`).then(
     ({ ok }) => ok,

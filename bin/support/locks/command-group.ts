@@ -80,6 +80,11 @@ export class CommandGroup {
     send(processes, 'SIGTERM')
     while (send(processes, 0) && !areZombies(processes) && performance.now() < deadline) await sleep(pollMs)
     send(processes, 'SIGKILL')
+    this.release()
+  }
+
+  /** Lets the remaining processes run, also after the end of this one. */
+  release(): void {
     this.#guard.kill('SIGKILL')
     process.off('exit', this.#kill)
   }
