@@ -25,6 +25,8 @@ export interface RequestContent {
   readonly firstOperation: number
   /** The number of commands or queries. */
   readonly count: number
+  /** The request has no commands or queries, although it counts as one. */
+  readonly isEmpty: boolean
   /** The first key that the request names; null if it names none. */
   firstKey(): Uint8Array | null
   /** Visits the single keys that the request reads or writes. */

@@ -52,6 +52,12 @@ t.test('a line contains the operation and the key up to its last slash', async t
   t.same(subjectOf(questionFrame(bytes('a/b')), false), { operation: 'question', prefix: '' })
 })
 
+t.test('the empty read of a client that has reconnected is no slow request', async t => {
+  const { log, lines, talker } = harness()
+  log.report(talker, readRequest(questionFrame(pack([])), 1, 0, describeKvRequest), [], numberOfCode('TIMED_OUT'), 5019)
+  t.strictSame([lines, log.counters.slowRequests], [[], 0])
+})
+
 t.test('invalid bytes do no harm', async t => {
   for (const body of [[], [0xc4], [0xc4, 9, 1], [0xc5, 1], [0xdd], [0xc1], [0x91, 0xcf]]) {
     const frame = questionFrame(Uint8Array.from(body))

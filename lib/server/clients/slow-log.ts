@@ -59,6 +59,8 @@ export class SlowLog {
     refused: number,
     now: number
   ): void {
+    // An idle client repeats an empty read throughout an outage (`rollback-probe.ts`), and no caller waits for it.
+    if (request.content?.isEmpty) return
     this.counters.slowRequests++
     if (!this.#limit.admits(now)) return
     const names = request.of === 'write' ? writeStages : readStages
