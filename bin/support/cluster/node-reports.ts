@@ -8,6 +8,8 @@ export interface NodeStatusReport {
   readonly endpoint: string
   readonly status: NodeStatus | null
   readonly error: string | null
+  /** The id of the member that the answering nodes know at this address. */
+  readonly id?: string | undefined
   /** The node runs, and has answered with `error` instead of its status. */
   readonly isRefusal?: true
 }
@@ -30,7 +32,9 @@ export async function gatherReports(http: NodeHttp, timeoutMs: number, named: bo
     .flatMap(({ status }) => status?.members ?? [])
     .filter(({ id, address }, at, all) => !ids.has(id) && !endpoints.includes(address) && isFirst(address, at, all))
   const more = await Promise.all(others.slice(0, nodesMax).map(({ address }) => ask(http, address, timeoutMs)))
-  return [...listed, ...more]
+  const reports = [...listed, ...more]
+  const known = reports.flatMap(({ status }) => status?.members ?? [])
+  return reports.map(report => ({ ...report, id: known.find(({ address }) => address === report.endpoint)?.id }))
 }
 
 function isFirst(address: string, at: number, all: readonly { readonly address: string }[]): boolean {
