@@ -2,6 +2,7 @@
 //
 //   sh               It runs in a shell of its own.
 //   sh background    It starts a cluster or a server, which keeps running until the end. A leading `npm ci` is left out.
+//   sh stopped       It runs after everything in the background has got Ctrl-C and has ended.
 //   sh terminals     Each line runs in a terminal of its own until all have printed a line, and then gets Ctrl-C.
 //   sh install       It does not run, because other steps of CI install and test.
 //   js NAME, ts NAME It is written to the file NAME. Without a name, it is an excerpt and is ignored.
@@ -31,6 +32,12 @@ function startShell(text) {
   const shell = { child, ended: once(child, 'close').then(([code]) => code) }
   shells.push(shell)
   return shell
+}
+
+async function stopShells() {
+  // To the whole group, as Ctrl-C in a terminal does: npm passes no signal on.
+  for (const { child } of shells) if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, 'SIGINT')
+  await Promise.all(shells.map(({ ended }) => ended))
 }
 
 /** Resolves once the process has printed that the whole cluster serves, or that its server listens. */
@@ -88,6 +95,7 @@ async function run(language, mode, text, exact, output) {
   } else if (mode === 'terminals') {
     await runTerminals(text.trim().split('\n'))
   } else {
+    if (mode === 'stopped') await stopShells()
     const { child, ended } = startShell(text)
     child.stdout.pipe(process.stdout, { end: false })
     let printed = ''
@@ -112,9 +120,7 @@ try {
   if (ran === 0) throw new Error(`${document} has no commands`)
   console.log(`${ran} blocks of ${document} ran`)
 } finally {
-  // To the whole group, as Ctrl-C in a terminal does: npm passes no signal on.
-  for (const { child } of shells) if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, 'SIGINT')
-  await Promise.all(shells.map(({ ended }) => ended))
+  await stopShells()
   for (const file of written) rmSync(file)
   for (const data of dataDirectories) rmSync(data, { recursive: true, force: true, maxRetries: 10, retryDelay: 500 })
 }

@@ -1,9 +1,12 @@
-// `stretto cluster` with data of a cluster that has lost or removed nodes.
+// `stretto cluster` with data of a cluster that was restored, or has lost or removed nodes.
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
+import { splitWords } from '../../bin/prompt.ts'
 import { nodesOf, readShape, recordRemoved } from '../../bin/support/cluster/cluster-shape.ts'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
+import { adoptRestoredCluster } from '../../bin/support/cluster/restored-cluster.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 import { freeBasePort } from '../helpers/cluster/free-base-port.ts'
 import { ask } from '../helpers/cluster/real-cluster.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
@@ -75,4 +78,60 @@ t.test('the nodes of a cluster accept web pages of --allow-origin', async t => {
   const [, endpoint = ''] = await cluster.printed(/endpoints +(\S+)/)
   const { headers } = await ask(endpoint, '/status', { headers: { origin: 'https://app.example' } })
   t.equal(headers['access-control-allow-origin'], 'https://app.example')
+})
+
+t.test('restored nodes run as a cluster, and the printed command starts one that has ended', async t => {
+  const directory = t.testdir({})
+  const [backup, dataDir] = [join(directory, 'backup'), join(directory, 'the data')]
+  const store = await startStore({ listen: '127.0.0.1:0', ballast: '0', dataDir: join(directory, 'n1') })
+  await store.ready()
+  await store.db.put('k', 'v')
+  t.match(await runCommand(['snapshot', 'save', backup, '--endpoints', store.address]), { code: 0 })
+  await store.stop()
+  await adoptRestoredCluster(directory)
+  t.notOk(existsSync(join(directory, 'cluster.json')), 'a node that has run is not adopted')
+
+  const nodes = nodesOf({ nodes: 3, basePort: await freeBasePort() })
+  const list = [...nodes].map(node => node.join('=')).join(',')
+  const restore = (id: string, members = list) => {
+    rmSync(join(dataDir, id), { recursive: true, force: true })
+    return runCommand([
+      'snapshot',
+      'restore',
+      backup,
+      '--id',
+      id,
+      '--data-dir',
+      join(dataDir, id),
+      '--cluster',
+      members
+    ])
+  }
+  const refusalOf = (id: string) => ({ message: new RegExp(`${id} is not restored as .* --cluster ${list}$`) })
+  const otherList = list.replace('127.0.0.1', '127.0.0.2')
+  await restore('n1', otherList)
+  await t.rejects(adoptRestoredCluster(dataDir), refusalOf('n1'), 'another address')
+  await restore('n1')
+  await restore('n2', otherList)
+  await t.rejects(adoptRestoredCluster(dataDir), refusalOf('n2'), 'another cluster')
+  await restore('n2')
+  await t.rejects(adoptRestoredCluster(dataDir), refusalOf('n3'), 'a missing node')
+  await restore('n3')
+
+  const cluster = new Running(['cluster', '--data-dir', dataDir])
+  t.teardown(() => cluster.stop())
+  await cluster.printed(/The cluster is ready: 3 nodes/)
+  const kill = async (id: string): Promise<void> => {
+    const [, pid] = await cluster.printed(new RegExp(`${id} is ready at \\S+, process (\\d+)`))
+    process.kill(Number(pid), 'SIGKILL')
+    await cluster.printed(new RegExp(`${id} \\| was killed by SIGKILL; 2 of 3 nodes are running: .* has a majority`))
+  }
+  await kill('n2')
+  const [, command = ''] = await cluster.printed(/n2 \| start it again in another terminal: npx stretto (.*)\n/)
+  const again = new Running(splitWords(command))
+  t.teardown(() => again.stop())
+  await again.printed(/n2 is ready/)
+  await kill('n3')
+  const get = ['get', 'k', '-o', 'value', '--timeout', '30s', '--endpoints', nodes.get('n2')!]
+  t.equal((await runCommand(get)).out, 'v\n')
 })
