@@ -129,7 +129,7 @@ export class SlowCluster extends SimClients {
   }
 }
 
-function writesIn(message: Uint8Array): number {
+export function writesIn(message: Uint8Array): number {
   const commands = (framesOf(message) ?? []).filter(frame => frame[4] === clientFrameKind.command)
   return commands.reduce((sum, frame) => sum + readU16(frame, commandOffset.count), 0)
 }
