@@ -10,17 +10,12 @@ const bytesMax = 16_777_216
 const stalledMs = 1_000
 
 interface Waiting {
-  readonly bytes: number
+  bytes: number
   readonly begin: () => void
 }
 
-/** The part of an HTTP/1.1 request that gives its size. */
-interface SizedRequest {
-  readonly headers: {
-    readonly 'content-length'?: string | undefined
-    readonly 'transfer-encoding'?: string | undefined
-  }
-}
+/** Frees a reservation, except for `keptBytes`, which a later call frees. */
+export type FreeMemory = (keptBytes?: number) => void
 
 /** A budget of bytes from which large requests reserve their size before they are read. */
 export class RequestMemory {
@@ -40,27 +35,17 @@ export class RequestMemory {
   /**
    * Calls `begin` when the request may be read, possibly synchronously. Call the returned function when it has ended.
    */
-  reserve(bytes: number, begin: () => void): () => void {
+  reserve(bytes: number, begin: () => void): FreeMemory {
     const request = { bytes, begin }
     this.#waiting.add(request)
     this.#beginNext()
-    let hasEnded = false
-    return () => {
-      if (hasEnded) return
-      hasEnded = true
-      if (!this.#waiting.delete(request)) this.#used -= bytes
+    return (keptBytes = 0) => {
+      if (keptBytes >= request.bytes) return
+      if (!this.#waiting.has(request)) this.#used -= request.bytes - keptBytes
+      if (keptBytes === 0) this.#waiting.delete(request)
+      request.bytes = keptBytes
       this.#beginNext()
     }
-  }
-
-  /**
-   * Calls `answer` when an HTTP/1.1 request may be read; its client sends the body only as fast as it is read. `answer`
-   * calls `end` later, when the request has ended. `bytesMax` is the size of the largest possible request.
-   */
-  serve({ headers }: SizedRequest, bytesMax: number, answer: (end: () => void) => void): void {
-    const bytes = headers['transfer-encoding'] === undefined ? Number(headers['content-length'] ?? 0) : bytesMax
-    if (bytes <= smallRequestBytes || bytes > bytesMax) return answer(() => {})
-    const end: () => void = this.reserve(bytes, () => answer(() => end()))
   }
 
   #beginNext(isStalled = false): void {

@@ -13,6 +13,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { hasFreeDescriptors } from '../base/process/free-descriptors.ts'
 import { type Guard, unguarded } from '../base/process/guard.ts'
+import { withBody } from '../base/process/http-body.ts'
 import type { RequestMemory } from '../base/request-memory.ts'
 import { type EtcdMethods, type Router, requestBytesMax } from './endpoint.ts'
 import { unimplemented } from './errors.ts'
@@ -127,13 +128,10 @@ export class EtcdApi {
   }
 
   /** Answers a request for a path that this API serves. */
-  answer(request: IncomingMessage, response: ServerResponse): void {
-    this.#memory.serve(request, requestBytesMax, end => {
-      this.#guard(
-        () => serveJson(this.#route, this.#host.node, request, response, unreadMsMax).finally(end),
-        () => response.destroy()
-      )
-    })
+  answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    return withBody(request, this.#memory, requestBytesMax, readBody =>
+      serveJson(this.#route, this.#host.node, request, readBody, response, unreadMsMax)
+    )
   }
 
   /** Serves a WebSocket at one of `webSocketPaths`, one whole message at a time, until its client has `left`. */

@@ -1,13 +1,9 @@
 // Routes the upgrade requests of an HTTP server by path, and rejects those that are not allowed.
 import type { IncomingMessage, Server } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { TLSSocket } from 'node:tls'
-import type { Guard } from '../base/process/guard.ts'
 import { refuse } from './tls/port.ts'
 
 interface Route {
-  /** Runs all functions below. */
-  readonly guard: Guard
   /**
    * Allowed origins of web pages; null if `admits` checks them. Requests without an Origin header come from no page.
    */
@@ -29,6 +25,8 @@ export class HttpUpgrades {
 
   constructor(server: Server) {
     this.#server = server
+    // Since 22.21 and 24.9, Node asks this function, and serves the other requests itself.
+    Object.assign(server, { shouldUpgradeCallback: isWebSocket })
     server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
   }
 
@@ -58,18 +56,18 @@ export class HttpUpgrades {
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
-    const isWebSocket = request.headers.upgrade?.toLowerCase() === 'websocket'
-    if (!isWebSocket && !(socket instanceof TLSSocket)) return this.#serveAsIs(request, socket, head)
+    if (!isWebSocket(request)) return this.#serveAsIs(request, socket, head)
     // An error event without a listener would end the process.
     socket.on('error', () => socket.destroy())
     const path = pathOf(request.url ?? '')
     if (this.#onlyPath !== null && path !== this.#onlyPath) return void socket.destroy()
     const route = this.#routes.get(path)
     if (route === undefined) return refuse(socket, '404 Not Found', 'no WebSocket is served at this path, or not yet')
-    route.guard(
-      () => this.#admit(route, request, socket, head),
-      () => socket.destroy()
-    )
+    // While a body is unread, Node 26 passes a stream that has neither the address nor the certificate of the socket.
+    const hasBody = 'content-length' in request.headers || 'transfer-encoding' in request.headers
+    if (hasBody && socket !== request.socket)
+      return refuse(socket, '400 Bad Request', 'a WebSocket upgrade must not have a body')
+    this.#admit(route, request, socket, head)
   }
 
   #admit(route: Route, request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -84,7 +82,8 @@ export class HttpUpgrades {
   }
 
   /**
-   * Some clients offer HTTP/2 with each plain request. The server reads such a request again as one without an offer.
+   * Some clients offer HTTP/2 with each plain request. An older Node takes that for an upgrade, so its server has to
+   * read the request again as one without an offer.
    */
   #serveAsIs(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     socket.unshift(Buffer.concat([headWithoutOffer(request), head]))
@@ -92,8 +91,12 @@ export class HttpUpgrades {
   }
 }
 
+function isWebSocket({ method, headers }: IncomingMessage): boolean {
+  return method === 'GET' && headers.upgrade?.toLowerCase() === 'websocket'
+}
+
 /** Headers that offer another protocol. */
-const offers = new Set(['connection', 'upgrade', 'http2-settings'])
+const offers = new Set(['upgrade', 'http2-settings'])
 
 /** The head of the request as it came, without the offer. */
 function headWithoutOffer({ method, url, httpVersion, rawHeaders }: IncomingMessage): Buffer {

@@ -129,7 +129,10 @@ t.test('a response that its caller does not read ends, and with it what it holds
     await t.rejects(call.next(), { code: 14, message: /has not read/ })
   })
   await t.test('JSON', async t => {
-    const port = await listenHttp(t, (asked, response) => void serveJson(route, {} as never, asked, response, 50))
+    const port = await listenHttp(
+      t,
+      (asked, response) => void serveJson(route, {} as never, asked, async () => Buffer.from('{}'), response, 50)
+    )
     const release = released()
     const call = request({ port, host: '127.0.0.1', path: '/v3/kv/range', method: 'POST' }).end('{}')
     call.on('error', () => {})
@@ -193,7 +196,7 @@ t.test('a snapshot is released when its caller leaves, and is not complete', { t
     const { api, leave, closed, outcome } = backupApi()
     const port = await listenHttp(t, (asked, response) => {
       response.on('close', leave)
-      api.answer(asked, response)
+      void api.answer(asked, response)
     })
     const call = request({ port, host: '127.0.0.1', path: '/v3/maintenance/snapshot', method: 'POST' }).end('{}')
     const [response] = await once(call, 'response')

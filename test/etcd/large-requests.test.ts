@@ -11,6 +11,7 @@ import { GrpcServer } from '../../lib/etcd/ports/grpc-server.ts'
 import { frameOf } from '../../lib/etcd/wire/grpc-frames.ts'
 import { nothing, putRequest } from '../../lib/etcd/wire/messages.ts'
 import { isAllFree } from '../helpers/node/free-memory.ts'
+import { until } from '../helpers/time/awaited.ts'
 
 t.test('many large requests at the same time on one connection are all answered, few of them at a time', async t => {
   let serving = 0
@@ -18,6 +19,7 @@ t.test('many large requests at the same time on one connection are all answered,
   const endpoint = unary(putRequest, nothing, async ({ value }) => {
     serving++
     most = Math.max(most, serving)
+    await until('five requests at a time', () => most > 4)
     await setTimeout(5)
     serving--
     if (!value.every(byte => byte === 7)) throw new Error('another value has arrived')

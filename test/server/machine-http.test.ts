@@ -63,6 +63,12 @@ t.test('a key runs its command once, at any node and in the client', async t => 
   t.strictSame((await send('query/sum')).body, paid)
 })
 
+t.test('a key counts behind any number of headers, and a body may begin with a byte order mark', async t => {
+  const others = Object.fromEntries(Array.from({ length: 2_100 }, (_, at) => [at.toString(36), '']))
+  t.strictSame((await send('call/pay', `\ufeff${five}`, { ...others, 'idempotency-key': 'k' })).body, paid)
+  t.strictSame((await send('query/sum', '\ufeff')).body, paid)
+})
+
 t.test('a refusal has its code and data, and commands and denials are audited', async t => {
   audited.length = 0
   t.strictSame((await send('call/nothing')).body, { result: null })

@@ -3,7 +3,8 @@ import { once } from 'node:events'
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http'
 import { TLSSocket } from 'node:tls'
 import { shorten } from '../../base/message-text.ts'
-import { type Router, requestBytesMax, timeoutMsDefault } from '../endpoint.ts'
+import type { ReadBody } from '../../base/process/http-body.ts'
+import { type Router, timeoutMsDefault } from '../endpoint.ts'
 import { EtcdError, grpcCode, toEtcdError } from '../errors.ts'
 import { etcdVersion, type NodeView } from '../node-view.ts'
 import { callOfPath } from './json-paths.ts'
@@ -37,6 +38,7 @@ export async function serveJson(
   route: Router,
   node: NodeView,
   request: IncomingMessage,
+  readBody: ReadBody,
   response: ServerResponse,
   unreadMsMax: number
 ): Promise<void> {
@@ -51,7 +53,8 @@ export async function serveJson(
     const endpoint = await route(name, request)
     const isSecure = request.socket instanceof TLSSocket
     const context = { timeout: timeoutMsDefault, signal: ended.signal, isSecure }
-    const body = await bodyOf(request)
+    const sent = await readBody()
+    const body = sent.length === 0 ? Buffer.from('{}') : sent
     let drained: Promise<unknown> | null = null
     const write = async (text: Uint8Array | string): Promise<void> => {
       if (response.write(text)) return
@@ -111,17 +114,6 @@ const pages: Readonly<Record<string, (node: NodeView, response: ServerResponse) 
     if (reason !== '') response.statusCode = 503
     return { health: String(reason === ''), reason }
   }
-}
-
-async function bodyOf(request: IncomingMessage): Promise<Uint8Array> {
-  const chunks: Buffer[] = []
-  let length = 0
-  for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-    length += chunk.length
-    if (length > requestBytesMax) throw new EtcdError('invalidArgument', 'etcdserver: request is too large')
-    chunks.push(chunk)
-  }
-  return length === 0 ? Buffer.from('{}') : Buffer.concat(chunks)
 }
 
 async function* only<T>(item: T): AsyncGenerator<T> {

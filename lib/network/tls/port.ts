@@ -3,8 +3,9 @@
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { createServer, type TLSSocket } from 'node:tls'
+import { createServer, TLSSocket } from 'node:tls'
 import { type Guard, unguarded } from '../../base/process/guard.ts'
+import { guardListeners } from '../guard-listeners.ts'
 import { contextOptions } from './context.ts'
 import { refusalOf } from './credentials.ts'
 import { certificateFault, isAboutValidity } from './fault-text.ts'
@@ -50,6 +51,7 @@ export function serveTls(
     rejectUnauthorized: false,
     handshakeTimeout: handshakeMs
   })
+  guardListeners(secure, guard)
   let trusted = credentials.ca
   secure.on('tlsClientError', (_error, socket) => socket.destroy())
   const accept = (socket: TLSSocket): void => {
@@ -62,10 +64,12 @@ export function serveTls(
     else if (plaintext) serve(socket)
     else refuse(socket, '426 Upgrade Required', 'this port speaks TLS: write https:// or wss://', 'TLS/1.2, HTTP/1.1')
   }
-  const end = (socket: Socket) => (): void => void socket.destroy()
-  secure.on('secureConnection', socket => guard(() => accept(socket), end(socket)))
+  secure.on('secureConnection', accept)
   server.on('connection', (socket: Socket) => {
-    peekStart(socket, 1, start => guard(() => acceptBegun(socket, start), end(socket)))
+    // A request that offers another protocol brings its connection again.
+    if (socket instanceof TLSSocket) return serve(socket)
+    const end = (): void => void socket.destroy()
+    peekStart(socket, 1, start => guard(() => acceptBegun(socket, start), end))
   })
   return {
     setCredentials: changed => {

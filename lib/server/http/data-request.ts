@@ -3,7 +3,6 @@ import type { IncomingMessage } from 'node:http'
 import { type ErrorCode, refuseInput, StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { closestName } from '../../options/closest-name.ts'
-import { valueBytesMax } from '../../protocol/kv/fields.ts'
 import type { JsonReply } from './reply.ts'
 
 /** Returns the response to a compressed body, or else null. */
@@ -34,27 +33,6 @@ export function readConsistency<Choice>(parameters: URLSearchParams, choices: re
   const text = parameters.get('consistency')
   if (text === null) return undefined
   return choices.find(choice => choice === text) ?? refuseInput(`invalid consistency: use one of ${choices.join(', ')}`)
-}
-
-/** @throws StrettoError BAD_REQUEST, TOO_LARGE */
-export function readBody(request: IncomingMessage): Promise<Uint8Array> {
-  return new Promise((resolve, reject) => {
-    const tooLarge = () => reject(new StrettoError('TOO_LARGE', `the value is larger than ${valueBytesMax} bytes`))
-    if (Number(request.headers['content-length'] ?? 0) > valueBytesMax) return tooLarge()
-    const incomplete = () => reject(new StrettoError('BAD_REQUEST', 'the request ended before its body was complete'))
-    // The client can leave while its login is verified: then no further event comes.
-    if (request.destroyed) return incomplete()
-    const parts: Buffer[] = []
-    let length = 0
-    request.on('data', (part: Buffer) => {
-      length += part.length
-      if (length <= valueBytesMax) parts.push(part)
-      else tooLarge()
-    })
-    request.on('end', () => resolve(new Uint8Array(Buffer.concat(parts))))
-    request.on('error', incomplete)
-    request.on('close', incomplete)
-  })
 }
 
 /** Returns why the request was refused. That is null for a success, and for a write that may be applied later. */

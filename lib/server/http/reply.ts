@@ -42,7 +42,8 @@ export function reply(
   // Many clients read the response only after they have sent everything, and a closed connection would discard it. The
   // request timeout of the server bounds the time.
   if (!request.complete) request.resume()
-  sendJson(response, status, body)
+  if (status === 304) response.writeHead(status).end()
+  else sendJson(response, status, body)
 }
 
 /** The error of a request that needs a running node. */
@@ -66,7 +67,7 @@ export function replyWithError(
   else reply(request, response, answerOfError(error))
 }
 
-function answerOfError(error: unknown): JsonReply {
+export function answerOfError(error: unknown): JsonReply {
   if (!(error instanceof StrettoError))
     return { status: 500, body: { error: 'this node could not answer', fate: 'unknown' } }
   const { code, fate, message, reason, operationId, retryAfterMs, current } = error

@@ -3,11 +3,14 @@
 //
 // The node cannot take this server over: it listens at the address that DNS provides, and perhaps in another thread.
 import { createServer, type Server } from 'node:http'
+import { createGuard } from '../../base/process/guard.ts'
+import { realEnv } from '../../base/process/real-env.ts'
+import { guardListeners } from '../../network/guard-listeners.ts'
 import { serveTls } from '../../network/tls/port.ts'
 import type { NodeLog } from '../../node/run/log.ts'
 import type { DnsCluster } from '../../options/dns-cluster.ts'
 import { type GivenOptions, type ServerOptions, serverOptionsOf } from '../../options/options.ts'
-import { notServingError, sendJson } from './reply.ts'
+import { createFaultLog, notServingError, sendJson } from './reply.ts'
 
 /** Called once if the node has to wait. All options are valid then, but the id and the address are placeholders. */
 export type OpenWaitingLog = (options: ServerOptions) => NodeLog | Promise<NodeLog>
@@ -55,10 +58,12 @@ export class WaitingPort {
       else if (path === '/readyz') sendJson(response, 503, { ready: false, reasons })
       else sendJson(response, 503, { error: notServingError(true, reasons).message, code: 'UNAVAILABLE' })
     })
+    const guard = createGuard(createFaultLog(realEnv(), log))
+    guardListeners(server, guard)
     // The start of the node reports an address that cannot be used.
     server.on('error', () => {})
     server.on('connection', socket => socket.unref())
-    if (tls !== null) serveTls(server, tls.credentials, { plaintext: insecure })
+    if (tls !== null) serveTls(server, tls.credentials, { plaintext: insecure, guard })
     if (this.#given.values.has('listen')) server.listen({ ...listen, exclusive: true })
     // Nodes with given ids may share a machine, where the port may be that of another one.
     else if (!hasGivenId && (insecure || tls !== null)) server.listen({ port, exclusive: true })
