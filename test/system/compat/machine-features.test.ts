@@ -1,0 +1,145 @@
+// A machine's indexes, cursors, receipts, stored results and lost attempts keep their meaning in another release.
+import { cpSync } from 'node:fs'
+import { join } from 'node:path'
+import type * as Machines from 'stretto/machine'
+import type * as Nodes from 'stretto/node'
+import { type Test, t } from 'tap'
+import { silentLog } from '../../../lib/node/run/log.ts'
+import { freeBasePort } from '../../helpers/cluster/free-base-port.ts'
+import { until } from '../../helpers/time/awaited.ts'
+import { isSince, type Program, presentProgram, releasedProgram, releases, shortName } from './released-program.ts'
+
+const firstRelease = 'e8f22623'
+
+interface Hooks {
+  readonly charge: (invoice: string, attempt: Machines.EffectAttempt) => string
+  readonly beforeResult?: () => void
+}
+
+async function startBilling(t: Test, program: Program, listen: string, dataDir: string, hooks: Hooks) {
+  const { defineMachine, effect, machineClient, table } = await program.loadEntry<typeof Machines>('./machine')
+  const { startNode } = await program.loadEntry<typeof Nodes>('./node')
+  const machine = defineMachine({
+    state: {
+      invoices: table<{ name: string; cents: number }>().indexed({
+        indexes: { cents: ['-cents'] },
+        unique: { name: ['name'] }
+      }),
+      payments: table<unknown>(),
+      charge: effect<string, string>({ attempts: 5 })
+    },
+    commands: {
+      add({ state, randomId }, invoice: { name: string; cents: number }) {
+        const id = randomId()
+        state.invoices.set(id, invoice)
+        return id
+      },
+      pay: ({ state }, name: string) => state.charge(name)
+    },
+    results: {
+      charge({ state, randomId }, name, result) {
+        hooks.beforeResult?.()
+        state.payments.set(randomId(), [name, result.ok && result.value])
+      }
+    },
+    queries: {
+      largest: ({ state }, cursor?: string) => state.invoices.by.cents.page({ limit: 2, cursor }),
+      payments: ({ state }) => state.payments.list().map(({ value }) => value)
+    }
+  })
+  const effects = { charge: hooks.charge }
+  const node = await startNode({ id: 'n1', listen, dataDir, ballast: '0', log: silentLog, machine, effects })
+  t.teardown(() => node.stop())
+  await node.ready()
+  const client = machineClient<typeof machine>(node)
+  const payments = async () => {
+    for await (const rows of client.watch.payments()) if (rows.length > 0) break
+    return client.query.payments()
+  }
+  return { node, payments, ...client }
+}
+
+async function checkStoredData(t: Test, writer: Program, reader: Program): Promise<void> {
+  const [directory, listen] = [t.testdir({}), `127.0.0.1:${await freeBasePort(1)}`]
+  const [original, backup, restored] = [join(directory, 'data'), join(directory, 'backup'), join(directory, 'restored')]
+  let hasResult = false
+  const beforeResult = (): never => {
+    hasResult = true
+    throw new Error('the result has to wait for the other release')
+  }
+  const first = await startBilling(t, writer, listen, original, { charge: () => 'the first receipt', beforeResult })
+  const keyed = [{ name: 'a', cents: 10 }, { idempotencyKey: '"quoted"' }] as const
+  const id = await first.call.add(...keyed)
+  for (const cents of [30, 40]) await first.call.add({ name: `of ${cents}`, cents })
+  const { cursor } = await first.query.largest(undefined)
+  await first.call.pay('a')
+  await until('the stored result', () => hasResult)
+  t.has(await writer.runHere(['snapshot', 'save', backup, '--endpoints', listen]), { code: 0 })
+  await first.node.stop()
+  t.has(await reader.runHere(['snapshot', 'restore', backup, '--cluster', `n1=${listen}`, '--data-dir', restored]), {
+    code: 0
+  })
+
+  for (const dataDir of [original, restored]) {
+    const { node, call, query, payments } = await startBilling(t, reader, listen, dataDir, {
+      charge: () => 'paid again'
+    })
+    t.equal(await call.add(...keyed), id, 'the receipt answers')
+    await t.rejects(call.pay('a', keyed[1]), { code: 'BAD_REQUEST', reason: 'key-reused' })
+    await t.rejects(call.add({ name: 'a', cents: 1 }), { code: 'BAD_REQUEST', reason: 'not-unique' })
+    await call.add({ name: 'b', cents: 20 })
+    const { entries } = await query.largest(cursor!)
+    t.strictSame(
+      entries.map(({ value }) => value.name),
+      ['b', 'a'],
+      'the cursor continues through new and old entries'
+    )
+    t.strictSame(await payments(), [['a', 'the first receipt']])
+    await node.stop()
+  }
+}
+
+/** A directory that is cloned while a handler runs has what a crash in that handler would leave. */
+async function checkLostAttempts(t: Test, writer: Program, reader: Program): Promise<void> {
+  const [directory, listen] = [t.testdir({}), `127.0.0.1:${await freeBasePort(1)}`]
+  const after = (crashes: number): string => join(directory, String(crashes))
+  let id = ''
+  for (const crashes of [0, 1, 2]) {
+    const charge = (): string => {
+      cpSync(after(crashes), after(crashes + 1), { recursive: true })
+      return 'lost in the crash'
+    }
+    const { node, call, payments } = await startBilling(t, writer, listen, after(crashes), { charge })
+    if (crashes === 0) id = await call.pay('a')
+    await payments()
+    await node.stop()
+  }
+  const hooks: Hooks = { charge: (_, attempt) => attempt.id }
+  const startAndAwaitLoss = async (program: Program, dataDir: string) => {
+    const billing = await startBilling(t, program, listen, dataDir, hooks)
+    const list = ['machine', 'effects', 'charge', '--failing', '--endpoints', listen]
+    await until('the lost attempt', async () => (await program.runHere(list)).out.includes('its leader was lost'))
+    return billing
+  }
+  // The reader finds a running attempt in one directory, and a counted loss in the other.
+  const counted = join(directory, 'counted')
+  cpSync(after(3), counted, { recursive: true })
+  await (await startAndAwaitLoss(writer, counted)).node.stop()
+  for (const dataDir of [counted, after(3)]) {
+    const { node, payments } = await startAndAwaitLoss(reader, dataDir)
+    t.has(await reader.runHere(['machine', 'retry', 'effect', 'charge', '--endpoints', listen]), { code: 0 })
+    t.strictSame(await payments(), [['a', id]])
+    await node.stop()
+  }
+}
+
+for (const release of releases) {
+  const skip = !isSince(release, firstRelease) && 'the machines of this release lack these features'
+  t.test(`a machine of ${shortName(release)}`, { skip }, async t => {
+    const old = await releasedProgram(release)
+    await t.test('its data and its backup are used', t => checkStoredData(t, old, presentProgram))
+    await t.test('it uses the present data and backup', t => checkStoredData(t, presentProgram, old))
+    await t.test('its lost attempts are continued', t => checkLostAttempts(t, old, presentProgram))
+    await t.test('it continues the present lost attempts', t => checkLostAttempts(t, presentProgram, old))
+  })
+}
