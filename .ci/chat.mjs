@@ -30,12 +30,16 @@ const instances = [0, 1, 2].map(at => {
 })
 process.prependListener('exit', () => instances.forEach(child => child.kill('SIGKILL')))
 await Promise.all(instances.map((child, at) => textAt(ports[at], '/', () => child.exitCode === null)))
-const browser = await require('playwright-core').chromium.launch({ executablePath })
+// Under a host name, a page of plain HTTP lacks the functions that need a secure context.
+const args = ['--host-resolver-rules=MAP chat.test 127.0.0.1', '--no-proxy-server']
+const browser = await require('playwright-core').chromium.launch({ executablePath, args })
 const leader = async () => Number(JSON.parse(await textAt(ports[3], '/status')).leader.slice(1))
 
 let target = await leader()
 let doomed = null
+const pages = []
 const balancer = createServer(page => {
+  pages.push(page)
   const at = target
   const server = connect(ports[at], '127.0.0.1')
   page.pipe(server)
@@ -65,10 +69,14 @@ async function openPage(name) {
   page.setDefaultTimeout(120_000)
   page.on('pageerror', assert.ifError)
   page.on('websocket', socket => socket.on('framesent', ({ payload }) => sent.push(payload)))
-  await page.goto(origin)
+  await page.goto(origin.replace('127.0.0.1', 'chat.test'))
   await shows(page, 'messages', 'choose a name first')
   await submit(page, 'signUp', name)
   await shows(page, 'messages', 'join the room first')
+  await shows(page, 'user', `Signed in as ${name}.`)
+  await page.fill('#join input', '#general')
+  await page.press('#join input', 'Enter')
+  await shows(page, 'error', /^a name has 1 to 30/)
   await submit(page, 'join', 'lobby')
   await shows(page, 'rooms', 'lobby')
   return page
@@ -76,7 +84,13 @@ async function openPage(name) {
 
 const [ann, zoe] = [await openPage('Ann'), await openPage('Zoë')]
 const markup = '<img src="x"><b>bold</b>'
-await submit(zoe, 'send', markup)
+// The second Enter comes while the first one has no answer.
+await zoe.fill('#send input', markup)
+for (const page of pages) page.cork()
+await zoe.press('#send input', 'Enter')
+await zoe.press('#send input', 'Enter')
+for (const page of pages) page.uncork()
+await zoe.locator('#send button:enabled').waitFor()
 for (const page of [ann, zoe]) await shows(page, 'messages', markup)
 assert.equal(await leader(), target)
 doomed = target

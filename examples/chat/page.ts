@@ -34,13 +34,25 @@ function enter(name: string) {
   })
 }
 
+/** `crypto.randomUUID` exists only on pages of HTTPS or localhost. */
+const randomKey = () => crypto.getRandomValues(new Uint32Array(4)).join('-')
+
 /** Makes one key for each action of the user, which all its retries share. */
 function onSubmit(id: string, act: (key: string, value: string) => Promise<unknown>) {
   const form = document.forms.namedItem(id)!
+  const [input, button] = [form.querySelector('input'), form.querySelector('button')!]
+  // A second Enter would be a second action with another key. A form ignores it while its button is disabled.
+  const setBusy = (isBusy: boolean) => {
+    button.disabled = isBusy
+    if (input) input.readOnly = isBusy
+  }
   form.addEventListener('submit', event => {
     event.preventDefault()
     element('error').replaceChildren()
-    act(crypto.randomUUID(), form.querySelector('input')?.value ?? '').then(() => form.reset(), onError)
+    setBusy(true)
+    act(randomKey(), input?.value ?? '')
+      .then(() => form.reset(), onError)
+      .finally(() => setBusy(false))
   })
 }
 
@@ -48,6 +60,10 @@ onSubmit('signUp', (key, user) => api.signUp.mutate({ key, user }))
 onSubmit('join', (key, name) => api.join.mutate({ key, room: name }).then(() => enter(name)))
 onSubmit('leave', key => api.leave.mutate({ key, room }))
 onSubmit('send', (key, text) => api.send.mutate({ key, room, text }))
+api.user.subscribe(undefined, {
+  onData: user => element('user').replaceChildren(user === null ? 'You are not signed in.' : `Signed in as ${user}.`),
+  onError
+})
 api.rooms.subscribe(undefined, {
   onData: names => show('rooms', names, name => ({ textContent: name, onclick: () => enter(name) })),
   onError

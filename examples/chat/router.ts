@@ -5,11 +5,16 @@ import { type DefinedClient, Refusal } from 'stretto/machine'
 import { z } from 'zod'
 import type machine from './machine.ts'
 
-const trpc = initTRPC.context<DefinedClient<typeof machine> & { session: string }>().create({ isDev: false })
-const name = z.string().regex(/^[\p{L}\p{N} _-]{1,30}$/u)
+const trpc = initTRPC.context<DefinedClient<typeof machine> & { session: string }>().create({
+  isDev: false,
+  // The message of a ZodError is JSON, so the page gets the sentence of its first issue.
+  errorFormatter: ({ shape, error: { cause } }) =>
+    cause instanceof z.ZodError ? { ...shape, message: cause.issues[0]!.message } : shape
+})
+const name = z.string().regex(/^[\p{L}\p{N} _-]{1,30}$/u, 'a name has 1 to 30 letters, digits, spaces, _ or -')
 const onRefusal = (refusal: Refusal) => refusal.message
 
-const keyed = trpc.procedure.input(z.object({ key: z.uuid() })).use(async ({ next }) => {
+const keyed = trpc.procedure.input(z.object({ key: z.string().regex(/^[\w-]{1,64}$/) })).use(async ({ next }) => {
   const result = await next()
   const cause = result.ok ? undefined : result.error.cause
   if (cause instanceof Refusal) throw new TRPCError({ code: 'CONFLICT', cause })
@@ -34,8 +39,11 @@ export const router = trpc.router({
   join: inRoom.mutation(({ ctx }) => ctx.call.join(ctx.visit, ctx.once)),
   leave: inRoom.mutation(({ ctx }) => ctx.call.leave(ctx.visit, ctx.once)),
   send: inRoom
-    .input(z.object({ text: z.string().min(1).max(2_000) }))
+    .input(z.object({ text: z.string().min(1).max(2_000, 'a message has at most 2,000 characters') }))
     .mutation(({ ctx, input: { text } }) => ctx.call.send({ ...ctx.visit, text }, ctx.once)),
+  user: trpc.procedure.subscription(({ ctx, signal }) =>
+    ctx.watch.userOf(ctx.session, { signal, onRefusal: () => null })
+  ),
   rooms: trpc.procedure.subscription(({ ctx, signal }) => ctx.watch.rooms(ctx.session, { signal, onRefusal })),
   messages: trpc.procedure
     .input(name)
