@@ -4,15 +4,21 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 
-/** Makes `node` mean Node 24 or newer for all child processes. Without micromamba, the job may have to be skipped. */
+/** Makes `node` mean Node 24 or newer for all child processes. */
 export function useNewerNode() {
-  if (Number.parseInt(process.versions.node) >= 24) return
+  if (Number.parseInt(process.versions.node) < 24) useNode('24')
+}
+
+/** Makes `node` mean this major version, or the `newest`, for all child processes. Without micromamba, the job is skipped. */
+export function useNode(version) {
+  if (process.versions.node.startsWith(`${version}.`)) return
+  const wanted = version === 'newest' ? 'nodejs>=26' : `nodejs=${version}`
   const directory = mkdtempSync(join(tmpdir(), 'stretto-node-'))
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
   try {
-    execFileSync('micromamba', ['create', '-y', '-q', '-p', join(directory, 'conda'), '-c', 'conda-forge', 'nodejs=24'])
+    execFileSync('micromamba', ['create', '-y', '-q', '-p', join(directory, 'conda'), '-c', 'conda-forge', wanted])
   } catch (error) {
-    console.log(`it needs Node 24 from conda-forge (${error.message.split('\n', 1)[0]})`)
+    console.log(`it needs ${wanted} from conda-forge (${error.message.split('\n', 1)[0]})`)
     process.exit(77) // the test runner lists it as skipped
   }
   // Only `node` is replaced, so that npm keeps its version.

@@ -10,6 +10,7 @@ import { Http2Connection } from '../../lib/etcd/http2/connection.ts'
 import { HeldBytes } from '../../lib/etcd/http2/held-bytes.ts'
 import { encodeHeaders } from '../../lib/etcd/http2/hpack.ts'
 import type { Http2Stream, StreamHandler } from '../../lib/etcd/http2/stream.ts'
+import { until } from '../helpers/time/awaited.ts'
 
 const started = encodeHeaders({ ':status': '200', 'content-type': 'application/grpc' })
 const ended = encodeHeaders({ 'grpc-status': '0' })
@@ -192,5 +193,5 @@ t.test('a connection that closes accepts no request, answers the open ones and t
   stream.end('rest')
   t.equal((await answerOf(stream)).body.toString(), 'rest')
   await once(session, 'close')
-  t.equal(connections.size, 0)
+  await until('the end of the connection at the server', () => connections.size === 0)
 })

@@ -61,7 +61,8 @@ t.test('a node in a thread reaches its bucket through a dispatcher of the applic
   Object.assign(process.env, bucket.variables)
   // The first use of `fetch` creates the usual dispatcher. Wrapped, it is one whose behaviour nobody can know.
   await (await fetch('data:,')).text()
-  const key = Symbol.for('undici.globalDispatcher.1')
+  const version = Number.parseInt(process.versions['undici']!, 10) >= 8 ? 2 : 1
+  const key = Symbol.for(`undici.globalDispatcher.${version}`)
   const globals = globalThis as Record<symbol, object | undefined>
   const usual = globals[key]!
   let dispatched = 0
