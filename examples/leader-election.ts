@@ -6,6 +6,8 @@ const endpoints = (process.env['STRETTO_ENDPOINTS'] ?? '127.0.0.1:7001').split('
 /** In production, each worker is a separate process. */
 async function worker(name: string, ticks: number): Promise<void> {
   await using db = connect(endpoints)
+  // Wrong endpoints fail here. From then on, the worker outlasts any outage.
+  await db.ready()
   let tick = 0
   while (tick < ticks) {
     try {
@@ -21,8 +23,8 @@ async function worker(name: string, ticks: number): Promise<void> {
       }
       console.log(name, 'resigns')
     } catch (error) {
-      // A worker that has lost the leadership campaigns again.
-      if (!(error instanceof StrettoError && ['LOCK_LOST', 'FENCED'].includes(error.code))) throw error
+      // A worker that has lost the leadership, or cannot reach the cluster, campaigns again.
+      if (!(error instanceof StrettoError && ['LOCK_LOST', 'FENCED', 'TIMED_OUT'].includes(error.code))) throw error
     }
   }
 }

@@ -7,8 +7,9 @@ import type { Range } from '../read/range.ts'
 import type { Entry } from '../results.ts'
 import type { Watch } from '../watch/watch.ts'
 import type { Change, WatchOptions } from '../watch/watch-options.ts'
+import type { LockContext } from './acquisition.ts'
 import type { AcquireOptions, Held } from './lease-guard.ts'
-import { acquireLock, type LockContext } from './lock.ts'
+import { acquireLock } from './lock.ts'
 import { byCreation } from './wait-queue.ts'
 
 /** The current leader, as observers see it. */
@@ -42,7 +43,7 @@ export class Election<V, In = V> {
   }
 
   /**
-   * Waits until this candidate leads. Rejects with the same errors as `lock`.
+   * Waits until this candidate leads, also through an outage. Rejects with the same errors as `lock`.
    *
    * @param value - What observers see while this candidate leads, such as its address.
    * @example

@@ -55,6 +55,8 @@ export class AutoRenewedLease implements Lease {
    * True for the lease of a lock. A closing client revokes it, so that the next client need not wait until it expires.
    */
   isOfLock = false
+  /** It has ended after its time had passed. A lease that ends earlier was revoked, or its client was closed. */
+  hasRunOut = false
   readonly #keeper: LeaseKeeper
   readonly #ended = new LazySignal()
   #onEnd: ((why: string) => void) | null = null
@@ -104,6 +106,7 @@ export class AutoRenewedLease implements Lease {
   /** The lease is no longer renewed: aborts `lost`. */
   end(code: ErrorCode, text: string): void {
     if (this.#ended.isAborted) return
+    this.hasRunOut = this.#keeper.now() >= this.lostAt
     this.#ended.abort(() => new StrettoError(code, text, { fate: 'unknown' }))
     this.#endText = text
     this.#onEnd?.(text)

@@ -1,7 +1,8 @@
 // Clients that compete for a lock in the built-in workload. Checks mutual exclusion, rising tokens and fenced writes.
 import { StrettoError } from '../../base/errors.ts'
 import type { Client } from '../../client/kv-client.ts'
-import { holdersMsMax, type Lock } from '../../client/lock/lock.ts'
+import { holdersMsMax } from '../../client/lock/acquisition.ts'
+import type { Lock } from '../../client/lock/lock.ts'
 import { check } from '../oracle/violation.ts'
 import { CallerGroup, connectCaller } from './caller-group.ts'
 import { type CallTracker, callMsMax, type SimulatedCaller, type WorkloadParts } from './workload.ts'

@@ -34,9 +34,9 @@ export const locks: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/client/lock/lock.ts',
-        find: 'const cancel = waitMs === 0 || waitMs === Infinity ? null : env.after(waitMs, late)',
-        replace: 'const cancel = waitMs >= 0 ? null : env.after(waitMs, late)'
+        file: 'lib/client/lock/acquisition.ts',
+        find: 'if (waitMs === 0 || waitMs === Infinity) return',
+        replace: 'if (waitMs >= 0) return'
       },
       {
         file: 'lib/client/lock/wait-queue.ts',
