@@ -104,7 +104,7 @@ export class SessionStore extends SessionStoreBase {
       const before = this.#stored.get(session.cookie)
       const cookie = this.#toStoredCookie(session)
       if (this.#isEndedBy(cookie, before)) return void (await this.#sessions.delete(id))
-      const value = jsonTextOf({ ...session, cookie }, 'SessionStore.set')
+      const value = this.#toJson({ ...session, cookie }, 'SessionStore.set')
       const ttl = leaseTtl(this.#timeLeft(cookie))
       if (before?.id === id) await this.#replace(id, value, ttl, before.cookie)
       else await this.#sessions.put(id, value, { ttl })
@@ -121,7 +121,7 @@ export class SessionStore extends SessionStoreBase {
       const cookie = this.#toStoredCookie(session)
       const change = this.#isEndedBy(cookie, this.#stored.get(session.cookie))
         ? op.delete(id)
-        : op.put(id, jsonTextOf({ ...session, cookie }, 'SessionStore.compareAndSet'), {
+        : op.put(id, this.#toJson({ ...session, cookie }, 'SessionStore.compareAndSet'), {
             ttl: leaseTtl(this.#timeLeft(cookie))
           })
       // Another request may have written in between without a new generation, which is no conflict.
@@ -214,6 +214,10 @@ export class SessionStore extends SessionStoreBase {
     this.#stored.set(cookie, { id, cookie: stored.cookie })
     // The session libraries revive the date themselves.
     return { ...stored, cookie } as unknown as SessionData
+  }
+
+  #toJson(session: object, call: string): string {
+    return jsonTextOf(session, { name: call, isStrict: this.#sessions.internals.namespace.isStrict })
   }
 
   #toStoredCookie({ cookie }: SessionData): StoredCookie {

@@ -18,6 +18,7 @@ import { keyAfter } from '../protocol/kv/watches.ts'
 import type { MsgpackValue } from '../protocol/msgpack.ts'
 import { checkJsonSize } from './json-size.ts'
 import { isUnawaited } from './mistakes/lost-content.ts'
+import type { CheckedCall } from './mistakes/warning.ts'
 import {
   type HiddenRangeOf,
   isReservedRange,
@@ -36,8 +37,8 @@ export interface Codec<V> {
 
 /** A codec, and what the client knows about its format. */
 export interface ValueCodec extends Codec<unknown> {
-  /** `call` names the call in warnings. It is absent if the value does not come from the application. */
-  encode(value: unknown, call?: string): Uint8Array
+  /** `call` is absent if the value does not come from the application. */
+  encode(value: unknown, call?: CheckedCall): Uint8Array
   /** Absent for all formats but JSON. `schema`: a schema validates each value. */
   readonly format?: 'json' | 'schema'
   /** The second half of `decode` for a schema, which validates the parsed JSON. */
@@ -139,7 +140,7 @@ export function checkValueLength(length: number): void {
 }
 
 /** The JSON of a value that is to be stored. @throws StrettoError BAD_REQUEST, TOO_LARGE; TypeError for a cycle */
-export function jsonTextOf(value: unknown, call?: string): string {
+export function jsonTextOf(value: unknown, call?: CheckedCall): string {
   checkJsonSize('value', value, valueBytesMax, call)
   const text = JSON.stringify(value) as string | undefined
   return text ?? refuseInput(`the value is ${typeof value}, which JSON cannot represent`)
@@ -159,7 +160,7 @@ export function fromBinaryString(latin: string): Uint8Array {
 }
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
-export function encodeValue(codec: ValueCodec, value: unknown, call?: string): Uint8Array {
+export function encodeValue(codec: ValueCodec, value: unknown, call?: CheckedCall): Uint8Array {
   let bytes: Uint8Array
   try {
     bytes = codec.encode(value, call)
@@ -301,6 +302,8 @@ export class Namespace {
   readonly codec: ValueCodec
   /** A typed namespace does not contain the keys that stretto keeps for itself. */
   readonly isTyped: boolean
+  /** The option `strict` of the client. */
+  readonly isStrict: boolean
   /** @internal */
   declare hooks?: readonly NamespaceHook[]
   /** Set by a collection that has only its direct keys. @internal */
@@ -308,15 +311,16 @@ export class Namespace {
   /** Decodes in place of the codec, so that a collection can compare each value with the stored JSON. @internal */
   declare decodeRecord?: ((bytes: Uint8Array, prefix: Uint8Array, key: string) => unknown) | undefined
 
-  constructor(prefix: Uint8Array, codec: ValueCodec, isTyped = false) {
+  constructor(prefix: Uint8Array, codec: ValueCodec, isTyped = false, isStrict = false) {
     this.prefix = prefix
     this.codec = codec
     this.isTyped = isTyped
+    this.isStrict = isStrict
   }
 
   /** A namespace inside this one. @throws StrettoError BAD_REQUEST, TOO_LARGE */
   within(prefix: Key, codec = this.codec, isTyped = this.isTyped): Namespace {
-    const inner = new Namespace(this.bound(prefix), codec, isTyped)
+    const inner = new Namespace(this.bound(prefix), codec, isTyped, this.isStrict)
     if (this.hooks) inner.hooks = this.hooks
     if (this.decodeRecord && codec === this.codec) inner.decodeRecord = this.decodeRecord
     // A longer prefix is the way to reach nested keys on purpose.
@@ -370,7 +374,7 @@ export class Namespace {
 
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
   value(value: unknown, call?: string): Uint8Array {
-    return encodeValue(this.codec, value, call)
+    return encodeValue(this.codec, value, call === undefined ? call : { name: call, isStrict: this.isStrict })
   }
 
   /** Like `value`, for a put, where a forgotten `await` would replace a record with an empty one. */

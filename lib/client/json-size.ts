@@ -5,18 +5,18 @@
 import { refuseInput } from '../base/errors.ts'
 import { catchRejection } from '../base/process/guard.ts'
 import { checkLeastSize, leastSizeFactor } from '../protocol/kv/fields.ts'
-import { lostNumberText, warnOfLostContent } from './mistakes/lost-content.ts'
-import { warnOfMistake } from './mistakes/warning.ts'
+import { checkLostContent, lostNumberText } from './mistakes/lost-content.ts'
+import { type CheckedCall, reportLoss } from './mistakes/warning.ts'
 
 /** Deeper levels are not counted, so that only `JSON.stringify` decides which depth is too great. */
 const depthMax = 500
 
 /**
  * Visits at most a few times `most` items, however large the value is.
- * @param call - The call that got the value from the application. With it, the walk warns of content that JSON drops.
- * @throws StrettoError TOO_LARGE
+ * @param call - The call that got the value from the application. With it, the walk reports content that JSON drops.
+ * @throws StrettoError TOO_LARGE; BAD_REQUEST for a strict call
  */
-export function checkJsonSize(what: string, value: unknown, most: number, call?: string): void {
+export function checkJsonSize(what: string, value: unknown, most: number, call?: CheckedCall): void {
   checkLeastSize(what, leastLengthOf(value, leastSizeFactor * most, [], call), most)
 }
 
@@ -28,11 +28,11 @@ function leastLengthOf(
   value: unknown,
   room: number,
   ancestors: object[],
-  call: string | undefined,
+  call: CheckedCall | undefined,
   isConverted = false
 ): number {
   if (typeof value === 'string') return value.length
-  if (typeof value === 'number' && !Number.isFinite(value) && call) warnOfMistake(call, lostNumberText)
+  if (typeof value === 'number' && !Number.isFinite(value) && call) reportLoss(call, lostNumberText)
   if (typeof value !== 'object' || value === null || ancestors.length === depthMax) return 0
   return leastLengthOfObject(value, room, ancestors, call, isConverted)
 }
@@ -42,7 +42,7 @@ function leastLengthOfObject(
   value: object,
   room: number,
   ancestors: object[],
-  call: string | undefined,
+  call: CheckedCall | undefined,
   isConverted: boolean
 ): number {
   const record = value as Readonly<Record<string, unknown>>
@@ -51,7 +51,7 @@ function leastLengthOfObject(
   if (!isConverted && typeof record['toJSON'] === 'function') {
     const json = record['toJSON']('') as unknown
     if (catchRejection(json, () => {})) refuseInput('toJSON returns a promise')
-    // The value has chosen this form, so nothing in it causes a warning.
+    // The value has chosen this form, so nothing in it counts as lost.
     return leastLengthOf(json, room, ancestors, undefined, true)
   }
   ancestors.push(value)
@@ -70,7 +70,7 @@ function leastLengthOfObject(
       length += item === undefined ? 1 : 1 + name.length + leastLengthOf(item, room - length, ancestors, call)
     }
     // Nearly all objects are plain and have properties, and examining them would slow down every put.
-    if (call && (!isPlain || length === 0)) warnOfLostContent(call, value)
+    if (call && (!isPlain || length === 0)) checkLostContent(call, value)
   }
   ancestors.pop()
   return length

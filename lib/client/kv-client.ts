@@ -33,11 +33,8 @@ export class Client<V = string> extends Store<V> implements AsyncDisposable {
     rejectUnknownOptions(options, knownOptions.client)
     const codec = codecOf(options.valueEncoding)
     // Clients of text or bytes see the whole store: tools copy and inspect it through them.
-    const namespace = new Namespace(
-      new Uint8Array(0),
-      codec,
-      codec !== utf8 && codec !== binary && codec !== pooledBinary
-    )
+    const isTyped = codec !== utf8 && codec !== binary && codec !== pooledBinary
+    const namespace = new Namespace(new Uint8Array(0), codec, isTyped, options.strict)
     super(session ?? new KvSessionClient(parts, endpoints, options), namespace)
     this.cluster = new KvCluster(this.sessionClient)
     this.auth = new Auth(this.sessionClient)

@@ -1,12 +1,14 @@
-// The client uses what it is given, or says once that it does not. A warning never changes what a call does.
+// The client uses what it is given, or says once that it does not. Only `strict` changes what a call does.
 import { readdirSync, readFileSync } from 'node:fs'
-import { inspect } from 'node:util'
+import { inspect, promisify } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { t } from 'tap'
 import * as v from 'valibot'
+import { SessionStore } from '../../lib/adapters/express-session.ts'
 import { cmp, connect, connectMachine, jsonClient, op } from '../../lib/client/client.ts'
 import { jsonTextOf } from '../../lib/client/encoding.ts'
+import type { Client } from '../../lib/client/kv-client.ts'
 import { MachineClient } from '../../lib/client/machine-client.ts'
 import { reportedMistakes } from '../../lib/client/mistakes/warning.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
@@ -25,10 +27,11 @@ async function warningsOf(warnings: string[], call: () => unknown): Promise<stri
   return warnings.join('\n')
 }
 
-collectionTest(t, 'a write with an undefined guard is applied, and warns once', async (t, { db, warnings }) => {
-  const key = 'secret'
+const key = 'secret'
+
+function guardedWrites(db: Client): [call: string, guards: string, write: (options: object) => Promise<unknown>][] {
   const commit = (step: unknown) => db.txn().then(odd(step)).commit()
-  const writes: readonly [call: string, guards: string, write: (options: object) => Promise<unknown>][] = [
+  return [
     ['db.put', 'ifRevision ifAbsent fencing lease', options => db.put(key, key, options)],
     ['db.delete', 'ifRevision fencing', options => db.delete(key, options)],
     ['db.update', 'fencing lease', options => db.update(key, () => key, options)],
@@ -47,11 +50,31 @@ collectionTest(t, 'a write with an undefined guard is applied, and warns once', 
       options => createCollection(db, 'sec', 'json').deleteWith('ret', [], options)
     ]
   ]
-  for (const [call, guards, write] of writes) {
+}
+
+function jsonWrites(db: Client): [call: string, write: (value: unknown) => Promise<unknown>][] {
+  const records = db.sub('r/', 'json')
+  const queue = createQueue(db, 'q')
+  return [
+    ['db.put', value => records.put('k', value)],
+    ['db.put', value => records.put('k', value, {})],
+    ['tx.put', value => records.transact(tx => tx.put('k', value))],
+    ['op.put', value => records.txn().then(op.put('k', value)).commit()],
+    ['db.update', value => records.update('other', () => value)],
+    ['cmp', value => records.txn().if(cmp('k').value.eq(value)).commit()],
+    ['election.campaign', async value => (await records.election('e').campaign(value)).release()],
+    ['queue.add', value => queue.add(value)],
+    ['queue.add', value => db.transact(tx => tx.in(queue).add(value))],
+    ['queue.schedule', value => queue.schedule('s', value, { every: '1h' })]
+  ]
+}
+
+collectionTest(t, 'a write with an undefined guard is applied, and warns once', async (t, { db, warnings }) => {
+  for (const [call, guards, write] of guardedWrites(db)) {
     for (const guard of guards.split(' ')) {
       await db.put(key, '{}')
       const text = await warningsOf(warnings, () => Promise.all([1, 2].map(() => write({ [guard]: undefined }))))
-      t.match(text, new RegExp(`^stretto: \`${call}\` ignores \`${guard}: undefined\`.*: pass .*$`))
+      t.match(text, new RegExp(`^stretto: \`${call}\` ignores \`${guard}: undefined\`.*: pass .*strict: true.*$`))
       t.notMatch(text, key)
       t.not((await db.get(key))?.value, '{}')
     }
@@ -99,8 +122,12 @@ t.test('a value warns exactly if JSON drops some of its content, at any depth', 
     )
   }))
   const property = fc.asyncProperty(sample, async ({ value, isLost }) => {
-    const text = await warningsOf(warnings, () => jsonTextOf(value, 'db.put'))
-    return (text !== '') === isLost && !text.includes('secret') && jsonTextOf(value, 'db.put') === JSON.stringify(value)
+    const text = await warningsOf(warnings, () => jsonTextOf(value, { name: 'db.put' }))
+    return (
+      (text !== '') === isLost &&
+      !text.includes('secret') &&
+      jsonTextOf(value, { name: 'db.put' }) === JSON.stringify(value)
+    )
   })
   await t.resolves(fc.assert(property, { numRuns: 500 }))
 })
@@ -113,16 +140,7 @@ collectionTest(
     const queue = createQueue(db, 'q')
     const machine = jsonClient(odd({ propose: async (bytes: Uint8Array) => bytes }))
     const writes: readonly [call: string, write: (value: unknown) => Promise<unknown>][] = [
-      ['db.put', value => records.put('k', value)],
-      ['db.put', value => records.put('k', value, {})],
-      ['tx.put', value => records.transact(tx => tx.put('k', value))],
-      ['op.put', value => records.txn().then(op.put('k', value)).commit()],
-      ['db.update', value => records.update('other', () => value)],
-      ['cmp', value => records.txn().if(cmp('k').value.eq(value)).commit()],
-      ['election.campaign', async value => (await records.election('e').campaign(value)).release()],
-      ['queue.add', value => queue.add(value)],
-      ['queue.add', value => db.transact(tx => tx.in(queue).add(value))],
-      ['queue.schedule', value => queue.schedule('s', value, { every: '1h' })],
+      ...jsonWrites(db),
       ['client.propose', value => machine.propose(odd(value))]
     ]
     for (const [call, write] of writes) {
@@ -247,4 +265,43 @@ collectionTest(t, 'a printed range or watch says how to read it', async (t, { db
   const { by } = createCollection(db, 'c/', 'json', { indexes: { name: ['name'] } })
   for (const range of [db.range(), by.name.range()]) t.match(inspect(range), /`for await` or .*toArray\(\)/)
   t.match(inspect(db.watch()), /`for await`]$/)
+})
+
+const refusalOf = (call: string) => ({ code: 'BAD_REQUEST', fate: 'not-applied', message: `\`${call}\` otherwise` })
+
+collectionTest(t, 'a strict client refuses each undefined guard, and no other client does', async (t, { db, sim }) => {
+  const strict = sim.client(undefined, undefined, true).db
+  for (const [call, guards, write] of guardedWrites(strict)) {
+    const { revision } = await db.put(key, '{}', { ifRevision: undefined })
+    for (const guard of guards.split(' ')) t.match(await errorOf(write({ [guard]: undefined })), refusalOf(call))
+    t.equal((await db.read(key)).revision, revision, 'nothing is written')
+    t.equal(await errorOf(write({ timeout: undefined })), null)
+  }
+  await strict.transact(tx => void t.throws(() => tx.put('caught', '', { ifAbsent: undefined })))
+  t.equal(await db.get('caught'), null, 'a transaction that catches the error does not commit the write')
+  t.throws(() => connect(['127.0.0.1:1'], { strict: odd('false') }), { message: 'strict must be true or false' })
+})
+
+collectionTest(t, 'a strict client refuses lost content wherever it writes JSON', async (t, { sim, warnings }) => {
+  const { db } = sim.client(undefined, undefined, true)
+  const users = createCollection(db, 'u/', v.object({ tags: v.object({}) }))
+  const sessions = new SessionStore(db)
+  const writes: ReturnType<typeof jsonWrites> = [
+    ...jsonWrites(db),
+    ['db.put', value => users.put('k', odd(value))],
+    ['tx.put', value => db.transact(tx => tx.in(users).put('k', odd(value)))],
+    ['SessionStore.set', value => promisify(sessions.set.bind(sessions))('id', odd({ cookie: {}, value }))]
+  ]
+  for (const [call, write] of writes) t.match(await errorOf(write({ tags: new Set([1]) })), refusalOf(call))
+  t.equal(await db.count(), 0)
+  for (const [call, write] of writes) t.equal(await errorOf(write({ tags: {} })), null, call)
+
+  const queue = createQueue(db, 'results')
+  const errors: unknown[] = []
+  const worker = queue.work(job => 1 / Number(job.data), { onError: error => void errors.push(error) })
+  const resultOf = async (data: number) => queue.result((await queue.add(data, { keepResult: '1m' })).id)
+  t.match(await resultOf(2), { state: 'completed', value: 0.5 })
+  t.match(await resultOf(0), { state: 'completed', error: '`queue.work` otherwise' })
+  await worker.stop()
+  t.strictSame([errors.length, warnings], [1, []])
 })

@@ -1,5 +1,5 @@
 // Recognizes the values whose content JSON drops without an error.
-import { warnOfMistake } from './warning.ts'
+import { type CheckedCall, reportLoss } from './warning.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 
@@ -15,23 +15,23 @@ export function isUnawaited(value: unknown): boolean {
 }
 
 /** Examines an object without `toJSON`, but not its properties. */
-export function warnOfLostContent(call: string, value: object): void {
-  if (isUnawaited(value)) return warnOfMistake(call, 'loses the value of a promise in JSON: `await` it first')
+export function checkLostContent(call: CheckedCall, value: object): void {
+  if (isUnawaited(value)) return reportLoss(call, 'loses the value of a promise in JSON: `await` it first')
   if (Symbol.asyncIterator in value)
-    return warnOfMistake(call, 'loses the items of a range or stream in JSON: read them into an array first')
+    return reportLoss(call, 'loses the items of a range or stream in JSON: read them into an array first')
   const [, tag] = opaqueTagPattern.exec(Object.prototype.toString.call(value)) ?? []
-  if (tag) warnOfMistake(call, `loses the content of each ${tag} in JSON: convert it to an array or a plain object`)
+  if (tag) reportLoss(call, `loses the content of each ${tag} in JSON: convert it to an array or a plain object`)
 }
 
 /**
  * A schema whose fields are all optional takes a promise or a Map for an object without fields. Other schemas convert
  * such values on purpose, so what was `stored` decides.
  */
-export function warnOfEmptiedInput(call: string, input: unknown, stored: unknown): void {
+export function checkEmptiedInput(call: CheckedCall, input: unknown, stored: unknown): void {
   if (!isObject(input) || !isObject(stored) || typeof input['toJSON'] === 'function') return
   const names = Object.keys(stored)
-  if (isUnawaited(input) || (names.length === 0 && input['size'])) warnOfLostContent(call, input)
-  for (const name of names) warnOfEmptiedInput(call, input[name], stored[name])
+  if (isUnawaited(input) || (names.length === 0 && input['size'])) checkLostContent(call, input)
+  for (const name of names) checkEmptiedInput(call, input[name], stored[name])
 }
 
 function isObject(value: unknown): value is Fields {

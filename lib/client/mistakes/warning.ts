@@ -1,5 +1,8 @@
 // The client uses what it is given, or says that it does not. Where a released program may mean what it does, the call
 // keeps its behaviour and warns. A warning names the call and the remedy, but no key or value, which may be secret.
+//
+// A client with `strict` refuses the two mistakes that can cost data: an undefined guard, and content that JSON drops.
+import { refuseInput } from '../../base/errors.ts'
 import { warn } from '../../base/process/warn.ts'
 
 /** The warnings of this process, by call. Whoever builds a text from input must limit their number. */
@@ -11,4 +14,18 @@ export function warnOfMistake(call: string, text: string): void {
   if (texts.has(text)) return
   reportedMistakes.set(call, texts.add(text))
   warn(`stretto: \`${call}\` ${text}`)
+}
+
+/** A call that has got a value or options from the application. */
+export interface CheckedCall {
+  /** Its name in the reference, such as `db.put`. */
+  readonly name: string
+  /** The option `strict` of its client; absent if that kind of client has none. */
+  readonly isStrict?: boolean
+}
+
+/** Reports that a call would drop a guard or a part of its value. @throws StrettoError BAD_REQUEST if it is strict */
+export function reportLoss({ name, isStrict }: CheckedCall, text: string): void {
+  if (isStrict) refuseInput(`\`strict\` refuses this call, because \`${name}\` otherwise ${text}`)
+  warnOfMistake(name, isStrict === false ? `${text}; a client with \`strict: true\` refuses such a call` : text)
 }

@@ -2,7 +2,7 @@
 import { hasCode, StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { addAbortListener, removeAbortListener } from '../../client/core/call.ts'
-import { decodeText, encodeText, encodeValue, json } from '../../client/encoding.ts'
+import { decodeText, encodeText, json } from '../../client/encoding.ts'
 import { withRetries } from '../../client/lock/wait-queue.ts'
 import { checkSize, valueBytesMax } from '../../protocol/kv/fields.ts'
 import { describeFailure } from '../format/error-text.ts'
@@ -32,12 +32,17 @@ const resultGraceMs = 1_000
  * reason is stored in place of the result, and passed to `report`.
  * @internal
  */
-export function resultWrites({ id, record }: JobClaim, result: unknown, report: (error: unknown) => void): KeyWrite[] {
+export function resultWrites(
+  { namespace }: JobTable,
+  { id, record }: JobClaim,
+  result: unknown,
+  report: (error: unknown) => void
+): KeyWrite[] {
   const { resultMs, rememberMs } = record
   if (resultMs === undefined) return []
   const write = { key: resultKey(id), ttl: resultMs + (rememberMs === resultMs ? resultGraceMs : 0) }
   try {
-    const value = result === undefined ? emptyValue : encodeValue(json, result, 'queue.work')
+    const value = result === undefined ? emptyValue : namespace.within('', json).value(result, 'queue.work')
     checkSize('result of the job', value.length, valueBytesMax)
     return [{ ...write, value }]
   } catch (cause) {

@@ -209,7 +209,8 @@ export class JobRun {
     // would be completed without the handler's writes.
     await this.#completion
     if (this.#postponedTo !== null) return { kind: 'postponed', time: this.#postponedTo }
-    return { kind: 'completed', result: this.#isSettled ? [] : resultWrites(this.claim, result, this.#report) }
+    const writes = this.#isSettled ? [] : resultWrites(this.#context.jobs, this.claim, result, this.#report)
+    return { kind: 'completed', result: writes }
   }
 
   async #complete<T>(body: (tx: JobTransaction) => Promise<T> | T, options: CallOptions): Promise<T> {
@@ -225,7 +226,7 @@ export class JobRun {
       returned = null
       const result = await body(staged.forHandler)
       returned = { result }
-      if (!isReplaced) staged.apply({ writes: resultWrites(claim, result, this.#report) })
+      if (!isReplaced) staged.apply({ writes: resultWrites(jobs, claim, result, this.#report) })
       return result
     }
     for (;;) {
