@@ -37,7 +37,7 @@ export function connectInNode(conduct = ofLibrary): Connect {
     const [netOf, plain] = readSecrets(options, conduct)
     // Nodes of earlier releases count white space as part of a token, though none that they have issued contains any.
     const token = typeof plain?.token === 'string' && { token: plain.token.trim() }
-    const client = connectOver(origin, netOf)<V>(endpoints, token ? { ...plain, ...token } : plain)
+    const client = connectOver(origin, netOf, conduct.warn)<V>(endpoints, token ? { ...plain, ...token } : plain)
     warnOfClientVariables(options)
     return client
   }
@@ -47,7 +47,7 @@ export function connectMachineInNode(conduct = ofLibrary): ConnectMachine {
   return (endpoints, options = {}, ...extra: unknown[]) => {
     warnOfExtraArguments('connectMachine', 2, extra)
     const [netOf, plain] = readSecrets(options, conduct)
-    const client = connectMachineOver(netOf, thisProcess())(endpoints, plain)
+    const client = connectMachineOver(netOf, thisProcess(), conduct.warn)(endpoints, plain)
     warnOfClientVariables(options, ['token', 'tls'])
     return client
   }

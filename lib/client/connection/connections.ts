@@ -62,6 +62,8 @@ export interface ConnectionsOwner {
   lost(): void
   /** No node will accept this client until a configuration changes. Waiting calls must fail with `refusal`. */
   refused(): void
+  /** Reports a mistake in the configuration that fails no call. */
+  readonly warn: ((text: string) => void) | undefined
 }
 
 /** The active and the warm connection of one client, and the dials that replace them. */
@@ -83,6 +85,7 @@ export class Connections implements ConnectionOwner {
   #timerAt = never
   #lastFailure: string | null = null
   #wasExcess = false
+  #hasWarnedOfSplit = false
   #refusal: StrettoError | null = null
   /** When the last active connection ended, in milliseconds of the Env's clock. */
   #lostAt = 0
@@ -235,6 +238,7 @@ export class Connections implements ConnectionOwner {
     }
     if (this.#clusterId === null || this.movesTo?.(connection)) this.#clusterId = welcome.clusterId
     if (welcome.clusterId !== this.#clusterId) {
+      this.#warnOfSplit(connection.endpoint, welcome.clusterId)
       connection.isRefused = true
       connection.close(
         `the nodes belong to another cluster now, ${welcome.clusterId} instead of ${this.#clusterId}: ` +
@@ -259,6 +263,16 @@ export class Connections implements ConnectionOwner {
     }
     this.#owner.activeChanged()
     this.#dialMissing()
+  }
+
+  /** Another client with the same endpoints may have chosen the other cluster, and nothing else would show that. */
+  #warnOfSplit({ given, text }: Endpoint, otherId: string): void {
+    if (!given || this.#hasWarnedOfSplit) return
+    this.#hasWarnedOfSplit = true
+    this.#owner.warn?.(
+      `the endpoints lead to two clusters: this client uses ${this.#clusterId}, but ${text} belongs to ${otherId}; ` +
+        "check them with 'stretto status'"
+    )
   }
 
   closed(connection: Connection, reason: string): void {
