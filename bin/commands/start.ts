@@ -5,6 +5,7 @@ import { isatty } from 'node:tty'
 import { type Command, Option } from 'commander'
 import type { Logger } from 'pino'
 import { finalUploadMs } from '../../lib/backup/pace.ts'
+import { StrettoError } from '../../lib/base/errors.ts'
 import { errorText, UsageError } from '../../lib/base/usage-error.ts'
 import { isOpen } from '../../lib/cluster/membership/join-proof.ts'
 import { packageVersion } from '../../lib/node/package-version.ts'
@@ -275,11 +276,17 @@ async function serve(server: Server, log: Logger, halt: AbortSignal, deadline: S
     deadline.allow(server.departed)
     return stopped.catch((loss: unknown) => Promise.reject(new CommandError(exitCode.failed, errorText(loss))))
   }
-  log.fatal({ event: 'ended', err: error }, errorText(error))
+  log.fatal({ event: 'ended', ...(!isDeliberate(error) && { err: error }) }, errorText(error))
   exitIfStopHangs(log, deadline, stopMsMax)
   await server.stop().catch(() => {})
   const hasVanished = error instanceof OpenError && error.fault === 'vanished'
   throw new CommandError(hasVanished ? exitCode.dataVanished : exitCode.failed, errorText(error))
+}
+
+/** A removal from the cluster or a refusal of the options is no fault, so a stack trace would only mislead. */
+function isDeliberate(error: Error): boolean {
+  if (error instanceof OpenError) return error.fault === 'foreign-cluster'
+  return error instanceof UsageError || (error instanceof StrettoError && error.code === 'STOPPED')
 }
 
 /**

@@ -79,6 +79,7 @@ t.test('members can be changed under load', async t => {
   const outside = cluster.node(leader) as NodeProcess
   t.match(await outside.ended, { code: 1 })
   t.match(outside.err, /^stretto start: n\d has been removed from the cluster: .* empty data directory/)
+  t.notMatch(JSON.stringify(outside.lines), /"stack"/, 'a removal is no fault')
   await load.more(100)
 
   const lost = cluster.ids.find(id => id !== leader)!

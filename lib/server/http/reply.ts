@@ -6,6 +6,7 @@ import { type ErrorCode, StrettoError } from '../../base/errors.ts'
 import type { FaultReport } from '../../base/process/guard.ts'
 import { isEntry, jsonOfEntry } from '../../node/json-entry.ts'
 import { LineLimit, type NodeLog } from '../../node/run/log.ts'
+import { stoppingReason } from '../../node/status.ts'
 
 /** A response with a JSON body. */
 export interface JsonReply {
@@ -49,7 +50,8 @@ export function reply(
 /** The error of a request that needs a running node. */
 export function notServingError(isLive: boolean, reasons: readonly string[]): StrettoError {
   const state = isLive ? 'this node is still starting' : 'this node has stopped'
-  return new StrettoError('UNAVAILABLE', [state, reasons.join('; ')].filter(text => text !== '').join(': '), {
+  const parts = reasons.includes(stoppingReason) ? ['this node is stopping'] : [state, reasons.join('; ')]
+  return new StrettoError('UNAVAILABLE', parts.filter(text => text !== '').join(': '), {
     fate: 'not-applied',
     retryAfterMs: 1_000
   })
