@@ -6,10 +6,7 @@
 // This wait cannot be a phase of `cluster/life-cycle/phases.ts`, because its result decides what that machine runs in:
 // the id names the default data directory and must match the certificate, and the address is the one to listen at.
 // `stretto recover`, `stretto snapshot restore` and a reload need the same result, and begin no life cycle.
-import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
-import { isDescriptorShortage } from '../base/descriptor-shortage.ts'
-import { toPromise } from '../base/process/to-promise.ts'
+import { resolve } from 'node:path'
 import type { FoundMember } from '../cluster/dns/dns-members.ts'
 import { findOwnRecord, membersHere, type OwnRecordSources } from '../cluster/dns/own-record.ts'
 import { parseCluster } from '../options/cluster-options.ts'
@@ -22,8 +19,7 @@ import {
   serverOptionsOf
 } from '../options/options.ts'
 import type { NodeId } from '../raft/types.ts'
-import { FileSlots } from '../storage/log/metadata/file-slots.ts'
-import { readMetadata } from '../storage/log/metadata/format.ts'
+import { memberIn } from '../storage/files/directory-contents.ts'
 import { type OpenWaitingLog, WaitingPort } from './http/waiting-port.ts'
 
 interface NodeSources extends OptionSources, OwnRecordSources {
@@ -40,15 +36,15 @@ interface NodeSources extends OptionSources, OwnRecordSources {
 export async function locateNode(sources: NodeSources): Promise<ServerOptions> {
   const given = await readGivenOptions(sources)
   const { dnsCluster } = given
-  const own = dnsCluster === null ? { id: await idInList(given) } : await findInDns(given, dnsCluster, sources)
+  const own = dnsCluster === null ? { id: idInList(given) } : await findInDns(given, dnsCluster, sources)
   return serverOptionsOf(given, own)
 }
 
 /** Undefined if nothing determines the id. */
-async function idInList({ values, directory }: GivenOptions): Promise<NodeId | undefined> {
+function idInList({ values, directory }: GivenOptions): NodeId | undefined {
   const cluster = parseCluster(values.get('cluster'))
   const dataDir = values.get('data-dir')
-  const known = values.get('id') ?? (dataDir === undefined ? undefined : await heldId(resolve(directory, dataDir)))
+  const known = values.get('id') ?? (dataDir === undefined ? undefined : memberIn(resolve(directory, dataDir))?.id)
   if (known !== undefined || cluster === null) return known
   const listed = [...cluster].map(([id, address]) => ({ id, address }))
   const here = membersHere(listed, [values.get('advertise'), values.get('listen')])
@@ -65,7 +61,7 @@ async function findInDns(given: GivenOptions, cluster: DnsCluster, sources: Node
   const earlier = foundClusters?.get(asked)
   if (earlier !== undefined) return earlier
 
-  const held = await heldId(resolve(directory, values.get('data-dir') ?? `stretto-data/${named ?? ''}`))
+  const held = memberIn(resolve(directory, values.get('data-dir') ?? `stretto-data/${named ?? ''}`))?.id
   const id = named ?? held
   const hints = { id, isHeld: held !== undefined, addresses: [advertise, listen].filter(text => text !== undefined) }
   const port = waitingLog === undefined ? null : new WaitingPort(given, cluster, waitingLog)
@@ -75,27 +71,4 @@ async function findInDns(given: GivenOptions, cluster: DnsCluster, sources: Node
       : await findOwnRecord(cluster, hints, sources, async reason => port?.report(reason)).finally(() => port?.close())
   foundClusters?.set(asked, own)
   return own
-}
-
-/**
- * The id of the node whose data are in the directory.
- * A state directory proves less: it exists before the cluster id is durable.
- */
-async function heldId(dataDir: string): Promise<NodeId | undefined> {
-  const path = join(dataDir, 'memory')
-  // Reading the slots would create them.
-  if (!existsSync(path)) return undefined
-  try {
-    const file = new FileSlots(path)
-    const slots = await toPromise<readonly (Uint8Array | null)[]>(done => file.read(done))
-    await toPromise(done => file.close(done))
-    for (const slot of slots) {
-      const content = slot === null ? null : readMetadata(slot)
-      if (content !== null && content !== 'newer' && content.metadata.clusterId !== null) return content.metadata.id
-    }
-  } catch (error) {
-    // The start of the node reports every lasting error.
-    if (isDescriptorShortage(error)) throw error
-  }
-  return undefined
 }

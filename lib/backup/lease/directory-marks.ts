@@ -50,7 +50,12 @@ export async function refusalOfLocation(
 /** Whether an operator has restored this directory, and it has neither applied a record nor had a backup since. */
 export async function isUnusedRestore({ directory, metadataStore, replicatedMachine }: NodeRuntime): Promise<boolean> {
   if (replicatedMachine.applied.index > (readClusterOrigin(replicatedMachine.settings)?.index ?? -1)) return false
-  return !(await namesIn(directory)).some(name => name.startsWith(`backup-${metadataStore.metadata.clusterId}-`))
+  return !(await hasHadBackup({ directory, metadataStore }))
+}
+
+export async function hasHadBackup(opened: Pick<NodeRuntime, 'directory' | 'metadataStore'>): Promise<boolean> {
+  const { directory, metadataStore } = opened
+  return (await namesIn(directory)).some(name => name.startsWith(`backup-${metadataStore.metadata.clusterId}-`))
 }
 
 export async function hasMark(directory: Directory, mark: string): Promise<boolean> {

@@ -26,6 +26,7 @@ import { isDiskFull } from '../../base/disk-full.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
 import { vanishedError } from '../../node/run/present-files.ts'
+import { stoppingReason } from '../../node/status.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import {
   beginSearch,
@@ -61,6 +62,8 @@ export type Phase<Run> =
     }
   /** The new cluster begins with a continuous backup, or the node waits to learn what the backup contains. */
   | { readonly name: 'restoring'; readonly reason: string }
+  /** The node has only run alone, and waits to learn that it has no rival (`lone-start.ts`). */
+  | { readonly name: 'verifying'; readonly reason: string }
   | { readonly name: 'serving'; readonly run: Run }
   /** The cluster is full, and the node keeps asking for admission. `obstacle` says why the last request has failed. */
   | {
@@ -148,6 +151,7 @@ export function advanceLife<Run>(
       return whileStandingBy(options, life, phase, event, now)
     case 'opening':
     case 'restoring':
+    case 'verifying':
       return whileOpening(options, life, event, now)
     default:
       return whileSearching(options, life, phase, event, now)
@@ -175,15 +179,16 @@ export function phaseReasons(options: LifeOptions, phase: Phase<unknown>): reado
       if (phase.obstacle !== null) return [`waiting for cluster ${phase.clusterId}, as its client: ${phase.obstacle}`]
       return ['the cluster has its maximum number of members, so this instance is a client until a place is free']
     case 'restoring':
+    case 'verifying':
       return [phase.reason]
     case 'waiting-for-space':
       return ['the disk is full, and the node is waiting for free space']
     case 'waiting-for-descriptors':
       return ['too many files are open, and the node is waiting for free file descriptors']
     case 'stopping':
-      return ['the node stops']
+      return [stoppingReason]
     case 'ended':
-      return [phase.error === null ? 'the node stops' : errorText(phase.error)]
+      return [phase.error === null ? stoppingReason : errorText(phase.error)]
     default:
       return searchReasons(options, phase.search)
   }
@@ -220,7 +225,8 @@ function whileOpening<Run>(options: LifeOptions, life: Life<Run>, event: LifeEve
     case 'open-failed':
       return afterFailedOpening({ ...life, isClaiming: false }, event.error, now)
     case 'restoring':
-      return enter(life, { name: 'restoring', reason: event.reason })
+    case 'verifying':
+      return enter(life, { name: event.kind, reason: event.reason })
     case 'no-cluster': {
       if (life.hasCluster) return end(life, vanishedError(options.dataDir))
       if (life.standby !== undefined) {

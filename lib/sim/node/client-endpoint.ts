@@ -14,7 +14,7 @@ import type { ExecutionRecorder } from './execution-recorder.ts'
 interface ClientEndpointOwner {
   readonly id: NodeId
   readonly node: Node | null
-  readonly supervisor: { readonly phase: { readonly name: string } } | null
+  readonly supervisor: { readonly id: NodeId; readonly phase: { readonly name: string } } | null
   readonly runtime: NodeRuntime | null
   readonly machine: (StateMachine & Pick<ExecutionRecorder, 'revision' | 'users'>) | null
   readonly replicated: ReplicatedMachine | null
@@ -25,7 +25,7 @@ export function createClientService(
   owner: ClientEndpointOwner,
   env: Env,
   reportCorruption: (line: string) => void,
-  admission: Pick<ClientServiceParts, 'isProvenJoin' | 'needsProofOfMoves'> = {}
+  admission: Pick<ClientServiceParts, 'isProvenJoin' | 'needsProofOfMoves' | 'waitReasons' | 'claim'> = {}
 ): ClientService {
   return new ClientService({
     ...admission,
@@ -35,7 +35,7 @@ export function createClientService(
       return node === null || machine === null ? null : { node, machine, replicatedMachine: replicated! }
     },
     isStandingBy: () => owner.supervisor?.phase.name === 'standby',
-    welcome: () => welcomeOf(owner.id, owner.runtime),
+    welcome: () => welcomeOf(owner.supervisor?.id ?? owner.id, owner.runtime),
     reportCorruption: fault => {
       reportCorruption(fault.message)
       owner.node?.reportStateCorruption(fault)

@@ -3,7 +3,6 @@ import fileSystem, { statSync } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
-import { realFileSystem } from '../../../lib/base/process/file-system.ts'
 import { importOnDemand } from '../../../lib/base/process/import-on-demand.ts'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { SystemResolver } from '../../../lib/cluster/dns/system-resolver.ts'
@@ -65,7 +64,7 @@ t.test('the configuration of DNS does not count as empty', async t => {
 
 t.test('a node that cannot read its stored id does not take another one', async t => {
   const directory = t.testdir({ memory: '' })
-  failOnce(t, realFileSystem, 'open', (_path, _flags, done: (error: Error) => void) => done(shortage))
+  failOnce(t, fileSystem, 'openSync', throwing)
   await t.rejects(locateNode({ flags: { 'data-dir': directory }, env: {}, directory }), shortage)
 })
 
