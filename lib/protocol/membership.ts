@@ -11,8 +11,9 @@ export const incarnationPattern = /^[0-9a-f]{16}$/
 const addressBytesMax = 300
 
 /**
- * `[1, voters, outgoing | null, learners, [[id, incarnation, address, stays a learner | absent], ...], wanted voters |
- * null, removed]`; member keys as text. The last two are absent at first: the cluster id is a hash of the rest.
+ * `[1, voters, outgoing | null, learners, [[id, incarnation, address, stays a learner, is retired], ...], wanted voters
+ * | null, removed]`; member keys as text. The last two are absent at first: the cluster id is a hash of the rest. The
+ * flags of a member are left out after the last one that is true.
  */
 export function writeMembership({
   voters,
@@ -22,9 +23,10 @@ export function writeMembership({
   wantedVoters,
   removed
 }: Membership): Uint8Array {
-  const packed = members.map(({ id, incarnation, address, staysLearner }) =>
-    staysLearner === true ? [id, incarnation, address, true] : [id, incarnation, address]
-  )
+  const packed = members.map(({ id, incarnation, address, staysLearner, isRetired }) => {
+    const flags = [staysLearner === true, isRetired === true]
+    return [id, incarnation, address, ...flags.slice(0, flags.lastIndexOf(true) + 1)]
+  })
   const rest = wantedVoters === undefined && removed === undefined ? [] : [wantedVoters ?? null, removed ?? []]
   return pack([1, voters, outgoing, learners, packed, ...rest])
 }
@@ -50,12 +52,12 @@ export function readMembership(bytes: Uint8Array): Membership {
 
 function readMember(value: MsgpackValue): Member {
   if (!Array.isArray(value)) throw fault()
-  const [id, incarnation, address, staysLearner] = value as MsgpackValue[]
+  const [id, incarnation, address, staysLearner, isRetired] = value as MsgpackValue[]
   if (typeof id !== 'string' || !nodeIdPattern.test(id)) throw fault()
   if (typeof incarnation !== 'string' || !incarnationPattern.test(incarnation)) throw fault()
   if (typeof address !== 'string' || address.length > addressBytesMax) throw fault()
   const member = { key: memberKey(id, incarnation), id, incarnation, address }
-  return staysLearner === true ? { ...member, staysLearner } : member
+  return { ...member, ...(staysLearner === true && { staysLearner }), ...(isRetired === true && { isRetired }) }
 }
 
 function readKeys(value: MsgpackValue | undefined, known: ReadonlySet<MemberKey>): MemberKey[] {

@@ -55,6 +55,8 @@ export interface Member {
   readonly address: string
   /** An operator has made this member a permanent learner, so it is never promoted. */
   readonly staysLearner?: true
+  /** This ephemeral learner has announced its stop, so a leader soon removes it (`retired-members.ts`). */
+  readonly isRetired?: true
 }
 
 export function memberKey(id: NodeId, incarnation: string): MemberKey {

@@ -1,8 +1,10 @@
 // Who votes after members have come and gone: the cases of the policy, and its promises in random clusters.
 import fc from 'fast-check'
 import { t } from 'tap'
+import { readMembership, writeMembership } from '../../lib/protocol/membership.ts'
 import { defaultConfig } from '../../lib/raft/config.ts'
 import { validateMembership } from '../../lib/raft/membership-change.ts'
+import { retireMembers } from '../../lib/raft/retired-members.ts'
 import { type MemberKey, type Membership, memberKey } from '../../lib/raft/types.ts'
 import { selectVoters, type VoterSelectionView, withWantedVoters } from '../../lib/raft/voter-selection.ts'
 
@@ -210,3 +212,28 @@ t.test('in any cluster, the change is valid, never takes the majority away, and 
     { numRuns: 500 }
   )
 })
+
+t.test(
+  'only an ephemeral learner that stops is retired, and any later leader removes it unless it returns',
+  async t => {
+    const stopping = { stops: true, isEphemeral: true }
+    const away = { silentMs: limits.awayMs + 1 }
+    for (const seen of [{ stops: true }, { isEphemeral: true }, { ...stopping, votes: true }])
+      t.equal(
+        retireMembers(...clusterOf([one, learner('n2', { ...seen, ...away })]), () => false),
+        null
+      )
+    for (const staysLearner of [false, true]) {
+      const [before, view] = clusterOf([one, learner('n2', { ...stopping, staysLearner })])
+      const marked = readMembership(writeMembership(retireMembers(before, view, () => true)!))
+      const later = (seen: Partial<Seen>, isConnected: boolean) =>
+        retireMembers(marked, clusterOf([one, learner('n2', { lacks: Infinity, ...seen })])[1], () => isConnected)
+      t.strictSame(marked.members[1], { ...before.members[1], isRetired: true })
+      t.equal(later({ silentMs: limits.awayMs }, false), null, 'it may be restarting')
+      t.equal(later({ lacks: 0, stops: true }, true), null, 'it is still stopping')
+      t.equal(later(away, true), null, 'it may be receiving a snapshot')
+      t.strictSame(later({ lacks: 5 }, true), before, 'it has returned')
+      t.strictSame(later(away, false), clusterOf([one])[0])
+    }
+  }
+)

@@ -1,5 +1,5 @@
-// What a data directory remembers about the continuous backup. Each mark is an empty subdirectory, which earlier
-// releases ignore.
+// What a data directory remembers about the continuous backup and about erasures. Each mark is an empty subdirectory,
+// which earlier releases ignore.
 import { crc32 } from '../../base/checksum/crc32.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
@@ -21,6 +21,9 @@ export function locationMark(cluster: string, url: string): string {
 export function endMark(cluster: string): string {
   return `ended-${cluster}`
 }
+
+/** This mark says that the node was no member for a time, so its files may have data that the cluster has erased. */
+export const erasureDueMark = 'erasure-due'
 
 export const moveAdvice = 'choose another location for this one'
 

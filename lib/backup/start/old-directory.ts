@@ -10,7 +10,7 @@
 import { UsageError } from '../../base/usage-error.ts'
 import type { Term } from '../../raft/types.ts'
 import type { Directory } from '../../storage/log/directory.ts'
-import { endMark, hasMark } from '../lease/directory-marks.ts'
+import { endMark, erasureDueMark, hasMark, setMark } from '../lease/directory-marks.ts'
 import { findGenerationOf, isGenerationClosed, readBackupHead, readLineageEnd } from '../objects/lineage.ts'
 import { openStateObject, uploadedBlocks } from '../restore/read-objects.ts'
 import { planTakeover, type RestorePlan } from '../restore/restore-plan.ts'
@@ -58,6 +58,8 @@ export async function isReplacedByBackup(
       `cluster ${owner!.cluster} has replaced that of the data directory, ${cluster}, ${risk}: ${advice}`
     )
   }
+  // Only the last voter was surely a member until the end, and deleted blocks stay in the files of the log.
+  if (!hasEnded) await setMark(directory, erasureDueMark)
   warn(`cluster ${cluster} has ended, and ${store.url} has all its writes: this node erases its data and starts anew`)
   return true
 }

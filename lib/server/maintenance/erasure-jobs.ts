@@ -2,6 +2,7 @@
 //
 // The same request begins the work and asks for its progress. A caller therefore needs no special case for a node that
 // has restarted, and no connection has to stay open for a long time.
+import { erasureDueMark, hasMark } from '../../backup/lease/directory-marks.ts'
 import type { PrunedBackup } from '../../backup/upload/prune.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { NodeId } from '../../raft/types.ts'
@@ -52,6 +53,19 @@ export class ErasureJobs {
     const { id, incarnation } = parts.runtime.metadataStore.metadata
     this.#job = outcome === null ? job : null
     return { id, incarnation, ...(outcome ?? { state: 'running', percent: erasure.percent, detail: erasure.activity }) }
+  }
+
+  /** Makes up for missed erasures, if the data directory has the mark for that and no other erasure is running. */
+  async runMissed(run: Omit<NodeErasureParts, 'revision'>): Promise<void> {
+    if (!(await hasMark(run.runtime.directory, erasureDueMark))) return
+    const erasure = new NodeErasure({ ...run, revision: 0 })
+    if (this.#job?.outcome === null && isRelevant(this.#job, erasure.parts)) return
+    const job: ErasureJob = { erasure, outcome: null, expiresAt: Number.POSITIVE_INFINITY }
+    // This job never gets an outcome, so a request waits for it, and then begins its own.
+    this.#job = job
+    await erasure.runMissed().finally(() => {
+      if (this.#job === job) this.#job = null
+    })
   }
 }
 
