@@ -1,12 +1,12 @@
 // Describes an index for operators, in the same words on the command line and in the console.
-import type { ListedTableIndex } from './administration.ts'
+import type { IndexDeclarers, ListedTableIndex } from './administration.ts'
 
-export function indexStateText({ state, done }: ListedTableIndex): string {
-  if (state === 'building') return `building: ${done} rows so far`
+export function indexStateText({ state, done, awaitsSpace }: ListedTableIndex): string {
+  if (state === 'building') return `building: ${done} rows so far${awaitsSpace ? ', waiting for disk space' : ''}`
   if (state === 'clearing' || state === 'dropping') return `${state}: ${done} entries deleted`
   return state === 'ready' ? state : `${state}: no leader has begun to build it`
 }
 
-export function declarersText({ declaredBy, unknownMembers }: ListedTableIndex): string {
+export function declarersText({ declaredBy, unknownMembers }: IndexDeclarers): string {
   return [...declaredBy, ...unknownMembers.map(id => `perhaps ${id}`)].join(', ') || 'no member'
 }

@@ -28,8 +28,10 @@ export function appliedIndexes(host: MachineHost, applied: AppliedRows): Machine
 
 function awaitedIn(rows: StoredRows, indexes: readonly TableIndexDeclaration[]): string | null {
   const awaited = indexes.find(({ definition }) => readValidIndex(rows, definition)?.state !== 'ready')
+  if (awaited === undefined) return null
+  const isPaused = readValidIndex(rows, awaited.definition)?.awaitsSpace
   // The text has no progress, because a node logs each change of its reason for not being ready.
-  return awaited === undefined ? null : `the index ${awaited.name} is being built`
+  return `the index ${awaited.name} is being built${isPaused ? ', and waits for disk space' : ''}`
 }
 
 function excessIn(rows: StoredRows, declared: readonly TableIndexDeclaration[]): string | null {

@@ -1,6 +1,7 @@
 // The indexes that one release declares. Only such a release can read an index, or refuse a value for it.
 import { refuseInput } from '../../../base/errors.ts'
-import type { TableIndexDeclaration } from '../../../state/machine-indexes.ts'
+import type { MemberIndexes, TableIndexDeclaration } from '../../../state/machine-indexes.ts'
+import type { IndexDeclarers } from '../../administration.ts'
 import type { DeclaredState } from '../../definition.ts'
 import { IndexShape } from './index-shape.ts'
 import { storedIndexesMax } from './stored-indexes.ts'
@@ -29,4 +30,12 @@ function collectIndexes(state: DeclaredState): ReleaseIndex[] {
   )
   if (all.length <= storedIndexesMax) return all
   refuseInput(`the machine declares ${all.length} indexes; the limit is ${storedIndexesMax}`)
+}
+
+export function declarersOf(definition: string, members: readonly MemberIndexes[]): IndexDeclarers {
+  const declaring = members.filter(({ indexes }) => indexes?.some(index => index.definition === definition))
+  return {
+    declaredBy: [...new Set(declaring.map(({ id }) => id))].sort(),
+    unknownMembers: members.filter(({ indexes }) => indexes === null).map(({ id }) => id)
+  }
 }

@@ -2,8 +2,11 @@
 //
 // The invariant: a changeset renews the stamp only together with all changes of the catalog so far. So no replica ever
 // takes an index for ready that this leader has found invalid, or has stopped maintaining.
+import type { MemberIndexes } from '../../../state/machine-indexes.ts'
+import { declarersText } from '../../index-text.ts'
 import { packValue } from '../../values.ts'
 import type { RowChange, StoredRows } from '../rows/stored-rows.ts'
+import { declarersOf } from './declared-indexes.ts'
 import { IndexShape } from './index-shape.ts'
 import {
   areIndexesValid,
@@ -24,6 +27,8 @@ const none: readonly CatalogIndex[] = []
 
 /** The catalog has all stored indexes, including those that the release of the leader does not declare. */
 export class IndexCatalog {
+  /** What all members declare, including the leader. */
+  members: readonly MemberIndexes[] = []
   readonly #indexes = new Map<string, CatalogIndex>()
   readonly #maintained = new Map<string, readonly CatalogIndex[]>()
   /** The definitions of the indexes whose changes are in no changeset yet. */
@@ -98,14 +103,20 @@ export class IndexCatalog {
     return all
   }
 
-  /** Returns the error for a rule whose entries do not fit into its changeset. It names the largest index. */
+  /**
+   * Returns the error for a rule whose entries do not fit into its changeset. It names who declares each index, because
+   * the release that runs the rule may not know of it. The largest comes first, since callers get a shortened text.
+   */
   sizeError(changedKeys: readonly string[]): RangeError {
     const shares = this.all.map(({ definition, prefix }) => ({
       definition,
       bytes: changedKeys.reduce((sum, key) => (key.startsWith(prefix) ? sum + key.length : sum), 0)
     }))
-    const { definition } = shares.reduce((one, other) => (other.bytes > one.bytes ? other : one))
-    const advice = 'continue the work in a timer, or drop an unused index with `stretto machine drop-index`'
-    return new RangeError(`its rows and their entries in the index '${definition}' exceed 1.4 MB: ${advice}`)
+    const named = shares
+      .filter(({ bytes }) => bytes > 0)
+      .sort((one, other) => other.bytes - one.bytes)
+      .map(({ definition }) => `'${definition}' (declared by ${declarersText(declarersOf(definition, this.members))})`)
+    const advice = 'divide the work, or drop unused indexes with `stretto machine drop-index`'
+    return new RangeError(`its rows and index entries exceed 1.4 MB: ${advice}. The indexes are ${named.join(', ')}`)
   }
 }

@@ -133,7 +133,8 @@ export class IndexRun {
     const { source, pending, abort } = this.#parts
     const stored = pending === null ? readValidIndex(source, definition) : pending.indexes.get(definition)
     if (stored?.state === 'ready') return stored
-    const why = stored === undefined ? 'waits for a leader that builds it' : 'is still being built'
+    const progress = stored?.awaitsSpace ? 'cannot be built until more disk space is free' : 'is still being built'
+    const why = stored === undefined ? 'waits for a leader that builds it' : progress
     const text = `the index ${name} ${why}: try again later, or see \`stretto machine indexes\``
     return abort(new StrettoError('UNAVAILABLE', text, { fate: 'not-applied', reason: 'index-building' }))
   }

@@ -1,6 +1,7 @@
 // The stored forms of indexes. They are ordinary rows of changesets, so any release applies, copies and restores them.
 //
-//   id definition         the value [number, state, position at which the work continues, rows or entries done]
+//   id definition         the value [number, state, position at which the work continues, rows or entries done], and
+//                         during a build also [..., bytes written, whether it waits for disk space]
 //   ie number position    an entry; its value is a u16, the length of the row's key with which the position ends
 //   is                    the stamp: the revision up to which all leaders have maintained all indexes
 //
@@ -16,7 +17,13 @@ export interface StoredIndex {
   readonly state: 'building' | 'ready' | 'clearing' | 'dropping'
   readonly from: string
   readonly done: number
+  /** What the build has written. A leader of 0.9.0 drops this field and the next one. */
+  readonly writtenBytes?: number
+  /** The build is paused. That is stored, so that each node can tell its callers the reason. */
+  readonly awaitsSpace?: boolean
 }
+
+type StoredFields = [number, StoredIndex['state'], string, number, number?, boolean?]
 
 /** The number of an index is one byte. */
 export const storedIndexesMax = 256
@@ -56,13 +63,25 @@ export function readStoredIndexes(applied: StoredRows): StoredIndex[] {
 }
 
 function decodeIndex({ key, value }: StoredRow): StoredIndex {
-  const [number, state, from, done] = unpackValue(value) as [number, StoredIndex['state'], string, number]
-  return { definition: decodeRowKey(key.slice(definitionSpace.length)) as string, number, state, from, done }
+  const [number, state, from, done, writtenBytes = 0, awaitsSpace = false] = unpackValue(value) as StoredFields
+  const definition = decodeRowKey(key.slice(definitionSpace.length)) as string
+  return { definition, number, state, from, done, writtenBytes, awaitsSpace }
+}
+
+function fieldsOfIndex({
+  number,
+  state,
+  from,
+  done,
+  writtenBytes = 0,
+  awaitsSpace = false
+}: StoredIndex): StoredFields {
+  return state === 'building' ? [number, state, from, done, writtenBytes, awaitsSpace] : [number, state, from, done]
 }
 
 /** Returns the change that stores the index, or that deletes it if it is undefined. */
 export function changeOfIndex(definition: string, index: StoredIndex | undefined): RowChange {
-  const value = index === undefined ? null : packValue([index.number, index.state, index.from, index.done])
+  const value = index === undefined ? null : packValue(fieldsOfIndex(index))
   return { key: definitionSpace + encodeRowKey(definition), value }
 }
 
