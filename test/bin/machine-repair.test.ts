@@ -24,7 +24,7 @@ t.test('a command of the store names the way for a machine', async t => {
   t.teardown(() => node.stop())
   await node.ready()
   for (const [line, advice] of [
-    ['export orders', 'machine rows'],
+    ['export orders', 'snapshot save FILE.*machine rows TABLE --snapshot FILE'],
     ['export orders --format csv', 'machine rows'],
     ['undo orders --revision 2', 'repair-rows.md'],
     ['undo orders --writes --revision 2', 'repair-rows.md'],

@@ -3,7 +3,11 @@ import { errorText } from '../../../lib/base/usage-error.ts'
 import { withAdvice } from '../process/exit-code.ts'
 
 const alternatives: readonly (readonly [commands: readonly string[], advice: string])[] = [
-  [['export', 'get', 'ls'], "print a table with 'stretto machine rows TABLE'"],
+  [
+    ['export'],
+    "run 'stretto snapshot save FILE', and then 'stretto machine rows TABLE --snapshot FILE' for each table"
+  ],
+  [['get', 'ls'], "print a table with 'stretto machine rows TABLE'"],
   [['import', 'put', 'del', 'edit', 'incr', 'txn'], "change rows with one of its commands: 'stretto call NAME INPUT'"],
   [
     ['undo', 'history'],

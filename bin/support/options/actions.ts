@@ -14,8 +14,11 @@ export interface Action<Options extends ClientOptions, Connection = Client<Uint8
   /** Names of the arguments, such as `NAME [END]`. A last one like `[KEY...]` may be repeated. */
   readonly takes: string
   readonly summary: string
-  /** Reads all that it needs before the client connects, so that the timeout does not run while a user types. */
-  readonly prepare: (names: readonly string[], options: Options) => Work<Connection> | Promise<Work<Connection>>
+  /**
+   * Reads all that it needs before the client connects, so that the timeout does not run while a user types. It resolves
+   * to null if it has done the whole work without a client.
+   */
+  readonly prepare: (names: readonly string[], options: Options) => Work<Connection> | Promise<Work<Connection> | null>
 }
 
 export type Actions<Options extends ClientOptions, Connection = Client<Uint8Array>> = Readonly<
@@ -55,7 +58,8 @@ export function addActionsWith<Options extends ClientOptions, Connection>(
     if (names.length < least) throw new UsageError(`the argument ${taken[names.length]} is missing: ${usage}`)
     const unexpected = takes.endsWith('...]') ? undefined : names[taken.length]
     if (unexpected !== undefined) throw new UsageError(`unexpected argument '${formatText(unexpected)}': ${usage}`)
-    await use(options, await prepare(names, options))
+    const work = await prepare(names, options)
+    if (work !== null) await use(options, work)
   })
 }
 
