@@ -105,8 +105,9 @@ t.test('a node counts calls, and dates a failing effect from when it was first d
   )
 
   const calls = Object.entries(await scrape('calls_total'))
-  t.equal(calls.length, 12, 'each series exists before its first call')
+  t.equal(calls.length, 18, 'each series exists before its first call')
   t.strictSame(Object.fromEntries(calls.filter(([, count]) => count > 0)), {
+    'query (unknown) failed': 1,
     'command order ok': 1,
     'command order refused': 1,
     'command order failed': 1,

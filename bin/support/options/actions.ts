@@ -15,8 +15,8 @@ export interface Action<Options extends ClientOptions, Connection = Client<Uint8
   readonly takes: string
   readonly summary: string
   /**
-   * Reads all that it needs before the client connects, so that the timeout does not run while a user types. It resolves
-   * to null if it has done the whole work without a client.
+   * Reads all that it needs before the client connects, so that the timeout does not run while a user types. It
+   * resolves to null if it has done the whole work without a client.
    */
   readonly prepare: (names: readonly string[], options: Options) => Work<Connection> | Promise<Work<Connection> | null>
 }
