@@ -162,21 +162,6 @@ t.test('a call whose first run was too slow for a second one commits if that is 
   t.equal(runs, 2)
 })
 
-t.test('quick calls wait for one slow run at most, and for none that cannot finish', async t => {
-  for (const [slowMs, slowTimeout, waitMsMax] of [
-    [3_000, 5_000, 50],
-    [2_000, 60_000, 2_100]
-  ] as const) {
-    const crowd = await Crowd.start()
-    const visits = await crowd.visitors(0.005, 20_000, (db, id) =>
-      id % 7 === 0 ? sell(crowd, db, slowMs, { timeout: slowTimeout }) : sell(crowd, db, 0)
-    )
-    const quick = visits.filter((_, id) => id % 7 !== 0)
-    t.strictSame(failures(slowTimeout > 2 * slowMs ? visits : quick), [])
-    t.ok(Math.max(...quick.map(({ calledAt, endedAt }) => endedAt - calledAt)) < waitMsMax)
-  }
-})
-
 t.test('a slow query that plain writes disturb seldom stalls the rest of its collection', async t => {
   const crowd = await Crowd.start()
   const orders = upTo(3).map(at =>

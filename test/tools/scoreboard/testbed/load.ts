@@ -2,6 +2,7 @@
 import { quantileOf } from '../../../../bench/runner/spread.ts'
 import { StrettoError } from '../../../../lib/base/errors.ts'
 import type { Random } from '../../../../lib/base/random.ts'
+import { sumOf } from '../compare.ts'
 import { type Figures, incidents } from '../scenario.ts'
 import type { Testbed } from './testbed.ts'
 
@@ -96,18 +97,22 @@ export class Load {
     return this
   }
 
-  /** Returns the successful calls in a second, between two times. */
+  /**
+   * Returns the successful calls in a second, between two times. Answers arrive in batches, so a plain count would jump
+   * when a batch moves across an end of the period. Therefore their weight falls towards the ends (a Hann window).
+   */
   rate(from: number, to: number): number {
-    return (1_000 * this.#waitsBetween(from, to).length) / (to - from)
+    const weightAt = (time: number): number => 2 * Math.sin((Math.PI * (time - from)) / (to - from)) ** 2
+    return (1_000 * sumOf(this.#servedBetween(from, to).map(({ endedAt }) => weightAt(endedAt)))) / (to - from)
   }
 
   /** Returns a quantile of the waits of the successful calls. If a period has none, all of it counts as the wait. */
   waitMs(share: number, from = 0, to = this.elapsedMs): number {
-    const waits = this.#waitsBetween(from, to)
+    const waits = this.#servedBetween(from, to).map(({ waitMs }) => waitMs)
     return waits.length === 0 ? to - from : quantileOf(waits, share)
   }
 
-  #waitsBetween(from: number, to: number): number[] {
-    return this.served.filter(({ endedAt }) => endedAt >= from && endedAt <= to).map(({ waitMs }) => waitMs)
+  #servedBetween(from: number, to: number): Load['served'] {
+    return this.served.filter(({ endedAt }) => endedAt >= from && endedAt <= to)
   }
 }

@@ -2,6 +2,7 @@
 import type { Random } from '../../../../lib/base/random.ts'
 import { Client } from '../../../../lib/client/kv-client.ts'
 import { MachineClient } from '../../../../lib/client/machine-client.ts'
+import { createCollection } from '../../../../lib/collection/collection.ts'
 import { type DefinedClient, type MachineDefinition, machineClient } from '../../../../lib/machine/machine.ts'
 import { DefinedMachine } from '../../../../lib/machine/run/defined-machine.ts'
 import { MachineHost } from '../../../../lib/machine/run/host.ts'
@@ -135,6 +136,13 @@ export class Testbed {
 
   async connectMachine<Machine extends MachineDefinition>(place = 'A'): Promise<DefinedClient<Machine>> {
     return machineClient(await this.#connect(place, ({ parts }, endpoints) => new MachineClient(parts, endpoints, {})))
+  }
+
+  /** The first index of a cluster activates a machine version. This keeps that cost out of what a scenario measures. */
+  async activateIndexes(): Promise<void> {
+    const db = await this.connect()
+    await createCollection(db, 'first/', 'json', { unique: { id: ['id'] } }).ready()
+    await db.close()
   }
 
   processOf(client: Client): ProcessRun {

@@ -1,0 +1,189 @@
+// Transactions, updates and locks that compete for one key: in calm, in a rush, behind slow holders, and far apart.
+import type { Transaction } from '../../../../lib/client/client.ts'
+import { createCollection } from '../../../../lib/collection/collection.ts'
+import { never, raise } from '../../../client/contention/crowd.ts'
+import { sumOf } from '../compare.ts'
+import { achieved, type Figures, incidents, labelled, type Scenario, type Scenarios } from '../scenario.ts'
+import { compete, type Disturbance } from '../testbed/competition.ts'
+import { type Competition, hotKey } from '../testbed/contended-calls.ts'
+import { concurrently, Load } from '../testbed/load.ts'
+import { farMs } from '../testbed/regions.ts'
+import { onStore } from '../testbed/testbed.ts'
+
+const frozenMs = 600_000
+const together = (count: number, time: number): number[] => Array<number>(count).fill(time)
+const besideHolder = {
+  quick: { perSecond: 15, workMs: 5, from: [0, 1] },
+  long: { times: [50, 1_500, 3_000], workMs: 300, from: [2] }
+}
+
+export const contention: Scenarios = {
+  burst: compete({ clients: 'AAA', ms: 0, calls: { update: { method: 'update', times: together(450, 0) } } }),
+  calm: compete({ clients: 'A'.repeat(12), ms: 5_000, calls: { transact: { perSecond: 25, workMs: 20 } } }),
+  transfers: compete({ clients: 'AAA', ms: 3_000, calls: { transact: { perSecond: 50, workMs: 20, keyCount: 10 } } }),
+  unpipelined: onStore({ nodes: 'A' }, async testbed => {
+    const clients = await concurrently(3, () => testbed.connect())
+    const seats = clients.map(db => createCollection(db, 'seats/', 'json', { indexes: { event: ['event'] } }))
+    await Promise.all(seats.map(each => each.ready()))
+    let id = 0
+    const book = (caller: number, event = 0) =>
+      clients[caller % 3]!.transact(async tx => {
+        const seat = await tx.in(seats[caller % 3]!.by.event).count({ where: { event } })
+        tx.in(seats[caller % 3]!).put(String(id++), { event, seat })
+      })
+    const think = (caller: number) => clients[caller % 3]!.update(hotKey, () => testbed.sleep(5).then(() => 'value'))
+    const rate = async (callers: number, ms: number, call: (caller: number) => Promise<unknown>): Promise<number> => {
+      const { served, elapsedMs } = await new Load(testbed).callers(callers, call).stop(ms)
+      return (1_000 * served.length) / elapsedMs
+    }
+    const alone = await rate(1, 50, book)
+    return {
+      'one count: commits a second': achieved(await rate(30, 200, book), alone),
+      'ten counts: commits a second': achieved(
+        await rate(30, 50, caller => book(caller, 1 + (caller % 10))),
+        10 * alone
+      ),
+      'function that waits: commits a second': achieved(await rate(30, 500, think))
+    }
+  }),
+  'rush-3-clients': compete({ clients: 'AAA', ms: 20_000, calls: { transact: { perSecond: 15, workMs: 200 } } }),
+  'rush-20-clients': compete({
+    clients: 'A'.repeat(20),
+    ms: 20_000,
+    calls: { transact: { perSecond: 15, workMs: 200 } }
+  }),
+  'rush-cpu': compete({ clients: 'A', ms: 4_000, calls: { transact: { perSecond: 1_500, cpuMs: 1, timeout: 1_000 } } }),
+  'rush-pipelined': async seed => {
+    const [figures, unknownFates]: [Figures, number[]] = [{}, []]
+    for (const roundTripMs of [40, 50, 60, 80]) {
+      const rush = await pipelinedRush(roundTripMs)(seed)
+      Object.assign(figures, labelled(`at ${roundTripMs} ms`, rush))
+      unknownFates.push(rush['unknown fates']!.value)
+    }
+    return { ...figures, 'all unknown fates': incidents(sumOf(unknownFates), 0) }
+  },
+  'slow-spell': compete({
+    clients: 'A',
+    ms: 12_000,
+    calls: { transact: { perSecond: 20, workMs: time => (time > 1_000 && time < 7_000 ? 400 : 10) } }
+  }),
+  'few-slow': compete({
+    clients: 'AA',
+    ms: 16_000,
+    calls: { quick: { perSecond: 5 }, slow: { perSecond: 0.5, workMs: 3_000 } }
+  }),
+  'slow-holders': compete({
+    clients: 'AA',
+    ms: 16_000,
+    calls: { quick: { perSecond: 5, workMs: 5 }, slow: { times: together(6, 500), workMs: 2_000, timeout: 30_000 } }
+  }),
+  'very-slow-holders': compete({
+    clients: 'AAA',
+    ms: 12_000,
+    calls: {
+      quick: { perSecond: 4, workMs: 50, from: [0, 1] },
+      slow: { times: together(3, 500), workMs: 3_400, timeout: 30_000, from: [2] }
+    }
+  }),
+  'hung-function': compete({ clients: 'AAAA', ms: 8_000, calls: besideHolder }, holder('hangs', 2_250)),
+  'frozen-process': compete({ clients: 'AAAA', ms: 8_000, calls: besideHolder }, holder('freezes', 4_000)),
+  'hung-in-own-client': compete(
+    {
+      clients: 'A',
+      ms: 5_000,
+      calls: { quick: { perSecond: 10, workMs: 5 }, hurried: { times: [1_000, 2_000], workMs: 5, timeout: 1_000 } }
+    },
+    holder('hangs', 4_000)
+  ),
+  'hurried-calls': compete({
+    clients: 'AAA',
+    ms: 12_000,
+    calls: {
+      hurried: { perSecond: 1, timeout: 1_000, from: [0] },
+      quick: { perSecond: 5, from: [1] },
+      slow: { times: [500], workMs: 1_500, timeout: 10_000, from: [2] }
+    }
+  }),
+  failover: compete(
+    { nodes: 'AAA', clients: 'AAA', ms: 6_000, calls: { transact: { perSecond: 15, workMs: 30 } } },
+    async testbed => void testbed.sleep(1_500).then(() => testbed.leader.stall(frozenMs))
+  ),
+  'lock-slow-holders': compete({
+    clients: 'A',
+    ms: 8_000,
+    calls: { lock: { method: 'withLock', perSecond: 10, workMs: time => (time < 5_000 ? 1_800 : 5) } }
+  }),
+  'lock-rush': compete({
+    clients: 'AAA',
+    ms: 5_000,
+    calls: { lock: { method: 'withLock', perSecond: 55, workMs: 50, timeout: 1_000 } }
+  }),
+  'far-500-callers': far({ clients: 'b', ms: 7_000, calls: { update: { method: 'update', callers: 500 } } }),
+  'far-500-callers-rate': onStore({ roundTripMs: farMs }, async testbed => {
+    const db = await testbed.connect('b')
+    const update = () => db.update(hotKey, value => String(Number(value ?? 0) + 1))
+    const load = await new Load(testbed).callers(500, update).stop(9_000)
+    return { 'commits a second after 4 s': achieved(load.rate(4_000, 9_000)), ...load.failures }
+  }),
+  'far-3-instances': far({
+    clients: 'abc',
+    ms: 12_000,
+    calls: {
+      near: { method: 'update', perSecond: 10, from: [0] },
+      far: { method: 'update', perSecond: 20, from: [1, 2] }
+    }
+  }),
+  'far-12-clients': far({ clients: 'ABC'.repeat(4), ms: 20_000, calls: { transact: { perSecond: 3 } } }),
+  'far-rush': far({ clients: 'abc', ms: 15_000, calls: { transact: { perSecond: 9, workMs: 50 } } }),
+  'far-hung': far(
+    {
+      clients: 'abcA',
+      ms: 10_000,
+      calls: { quick: { perSecond: 2, from: [0, 1] }, long: { times: [50, 3_000], workMs: 300, from: [2] } }
+    },
+    holder('hangs', 1_650)
+  )
+}
+
+/** The cluster spans three regions. It also gets unrelated puts, because some reads take a shortcut on an idle log. */
+function far(competition: Competition, disturb?: Disturbance): Scenario {
+  return compete({ nodes: 'ABC', roundTripMs: farMs, ...competition }, async (testbed, clients) => {
+    await disturb?.(testbed, clients)
+    void new Load(testbed).arrivals(5, competition.ms, () => clients[0]!.put('other', 'value'))
+  })
+}
+
+/**
+ * The last client loses a run of `runMs`, and so gets a reservation for about twice that time. In its second run, its
+ * function hangs or its whole process freezes.
+ */
+function holder(fault: 'hangs' | 'freezes', runMs: number): Disturbance {
+  return (testbed, clients) => {
+    const db = clients.at(-1)!
+    let runs = 0
+    const hold = async (tx: Transaction<string>): Promise<unknown> => {
+      await raise(tx, hotKey)
+      if (++runs === 1) return Promise.all([db.put(hotKey, '0'), testbed.sleep(runMs)])
+      if (fault === 'freezes') testbed.cpu.spend(frozenMs, testbed.processOf(db))
+      return never
+    }
+    void new Load(testbed).make(() => db.transact(hold, { timeout: '1m' }))
+    return testbed.until(() => runs > 1)
+  }
+}
+
+/** One client offers about three times as many transactions as its pipelines can commit, and must shed the others. */
+function pipelinedRush(roundTripMs: number): Scenario {
+  const callsPerRoundTrip = 144
+  return onStore({ nodes: 'A', roundTripMs }, async testbed => {
+    const db = await testbed.connect('B')
+    const sell = (timeout: number) => db.transact(tx => raise(tx, hotKey), { timeout })
+    await new Load(testbed).callers(256, () => sell(60_000)).stop(15 * roundTripMs)
+    const load = await new Load(testbed).arrivals((1_000 * callsPerRoundTrip) / roundTripMs, 3_000, () => sell(1_000))
+    return {
+      'rate as shedding begins': achieved(load.rate(1_250, 2_500)),
+      'later rate': achieved(load.rate(2_500, 3_000)),
+      'unknown fates': incidents(load.unknownFates, 0)
+    }
+  })
+}
