@@ -99,6 +99,8 @@ t.test('whatever a client sends, a node serves the others', async t => {
   const db = connect([address])
   t.teardown(() => db.close())
   await db.ready()
+  // The frames of nodes report commits up to index 10. A node with a shorter log would rightly wait for those entries.
+  for (let index = 0; index < 10; index++) await db.put('before', 'x')
   const kinds: Readonly<Record<string, (traffic: RandomTraffic) => Promise<void>>> = {
     client: traffic => {
       const frames = Array.from({ length: 5 }, () => traffic.clientFrame())
