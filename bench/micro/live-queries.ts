@@ -1,4 +1,5 @@
 // Measures the CPU time of a write under 1,000 live queries, relative to that under 1,000 watches of the same record.
+// Those watches share one subscription, so distinct queries are also compared with reading their 1,000 pages again.
 //
 //   npx tsx bench/micro/live-queries.ts [turns, default 5]
 //
@@ -23,13 +24,15 @@ const dataDir = mkdtempSync(join(tmpdir(), 'stretto-bench-'))
 const store = await startStore({ dataDir, listen: '127.0.0.1:0', thread: false, ballast: '0', timeout: '1m' })
 const tickets = createCollection(store.db, 'tickets/', 'json', { indexes: { status: ['status', 'priority'] } })
 const save = (id: number, priority = id) => tickets.put(String(id), { ...ticketOf(id), priority })
-const live = (signal: AbortSignal, lowest: number) =>
-  tickets.by.status.live({ where: { status: 'open' }, bounds: { priority: { gte: lowest } }, limit: 20, signal })
+const queryFrom = (lowest: number) => ({ where: { status: 'open' }, bounds: { priority: { gte: lowest } }, limit: 20 })
+const live = (signal: AbortSignal, lowest: number) => tickets.by.status.live({ ...queryFrom(lowest), signal })
+const readPages = () => Promise.all(Array.from({ length: readers }, (_, at) => tickets.by.status.page(queryFrom(-at))))
 try {
   await forEachId(0, 1_000, id => save(id))
-  const rounds: Record<'watches' | 'equal' | 'distinct', Costs>[] = []
+  const rounds: (Record<'watches' | 'equal' | 'distinct', Costs> & { pages: number })[] = []
   for (let turn = 0; turn <= turns; turn++) {
     rounds.push({
+      pages: await costOf(10, () => save(shownId).then(readPages)),
       watches: await measure(signal => tickets.watch({ key: String(shownId), initial: true, signal })),
       equal: await measure(signal => live(signal, 0)),
       distinct: await measure((signal, at) => live(signal, -at))
@@ -42,6 +45,10 @@ try {
         `${write}, ${kind} queries / watches`,
         rounds.map(round => round[kind][write] / round.watches[write])
       )
+    printSpread(
+      `${write}, distinct queries / page reads`,
+      rounds.map(round => round.distinct[write] / round.pages)
+    )
   }
 } finally {
   await store.stop()
@@ -53,12 +60,6 @@ async function measure(open: (signal: AbortSignal, at: number) => AsyncIterable<
   setMaxListeners(0, stop.signal)
   const iterators = Array.from({ length: readers }, (_, at) => open(stop.signal, at)[Symbol.asyncIterator]())
   const received = (): Promise<unknown> => Promise.all(iterators.map(iterator => iterator.next()))
-  const costOf = async (count: number, write: (at: number) => Promise<unknown>): Promise<number> => {
-    await write(0)
-    const before = ownCpuUs()
-    for (let at = 1; at <= count; at++) await write(at)
-    return (ownCpuUs() - before) / count
-  }
   await received()
   const costs = {
     'an edit': await costOf(40, () => save(shownId).then(received)),
@@ -67,4 +68,11 @@ async function measure(open: (signal: AbortSignal, at: number) => AsyncIterable<
   }
   stop.abort()
   return costs
+}
+
+async function costOf(count: number, write: (at: number) => Promise<unknown>): Promise<number> {
+  await write(0)
+  const before = ownCpuUs()
+  for (let at = 1; at <= count; at++) await write(at)
+  return (ownCpuUs() - before) / count
 }

@@ -1,6 +1,7 @@
 // Draws the README's chart from the tables of the performance page, so the two agree whichever tables were measured.
 import type { Conclusion } from '../runner/result.ts'
 import { type ChartRow, comparisonChart } from './comparison-chart.ts'
+import { undecidedMark } from './markdown.ts'
 import { placeOf, publishedTables } from './published-tables.ts'
 
 /** The heading for each peer, by the start of its column's name. */
@@ -39,7 +40,8 @@ function cellsOf(line: string): string[] {
 }
 
 function chartRowOf(group: string, [title = '', figure = '']: readonly string[], cell: string): ChartRow | null {
-  const found = /^(\S+) \((\S+)–(\S+)\) ?(equal|undecided)?/.exec(cell.replaceAll(',', ''))
+  const words = cell.replaceAll(',', '').replace(undecidedMark, 'undecided')
+  const found = /^(\S+) \((\S+)–(\S+)\) ?(equal|undecided)?/.exec(words)
   if (found === null) return null
   const ratio = { median: Number(found[1]), min: Number(found[2]), max: Number(found[3]) }
   const label = figure.startsWith('CPU time') ? `${title}, CPU time` : title
