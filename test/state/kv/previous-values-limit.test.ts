@@ -34,7 +34,7 @@ t.test('a watch with previous entries ends when they exceed the limit, and other
     harness.run(100)
     t.match(all.ended, {
       code: 'TOO_LARGE',
-      message: /^the previous entries of revision 6 exceed 1000 bytes/
+      message: /^the previous entries of revision 6 exceed 1000 bytes.* again from revision 7.* in pages/
     })
     t.same(plain.revisions, [2, 3, 4, 5, 6], 'without them all is told')
     t.same(elsewhere.revisions, [2, 4, 5, 6], 'what is another link is to be told is little enough')

@@ -399,7 +399,10 @@ export class ConnectionWatches implements WatchFeed, WatchDelivery {
 }
 
 function previousTooLargeError({ revision }: PackedRevision, bytesMax: number): StrettoError {
-  const text = `the previous entries of revision ${revision} exceed ${bytesMax} bytes; watch without previous entries`
+  const text =
+    `the previous entries of revision ${revision} exceed ${bytesMax} bytes; watch without previous entries for that ` +
+    `revision, and with them again from revision ${revision + 1}; to avoid this, change fewer keys at a time, as a ` +
+    'deletion in pages does (`atomic: false` or --paged)'
   return new StrettoError('TOO_LARGE', text)
 }
 
