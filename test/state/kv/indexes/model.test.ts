@@ -7,6 +7,7 @@ import { t } from 'tap'
 import type { Command } from '../../../../lib/protocol/kv/commands.ts'
 import { boundRelations } from '../../../../lib/protocol/kv/indexes/bounds.ts'
 import type { IndexAnswer, IndexQuery, IndexResult } from '../../../../lib/protocol/kv/indexes/query.ts'
+import { keyText } from '../../../../lib/protocol/kv/key-text.ts'
 import { unpack } from '../../../../lib/protocol/msgpack.ts'
 import {
   declaration,
@@ -41,10 +42,16 @@ const indexes = [
     unique: true,
     only: { a: ['a', 1, null] },
     rows: (r: Fields | null) => (['a', 1, null].includes(scalar(r?.a) as 1) ? [[r?.b]] : [])
+  },
+  {
+    fields: ['deep.a'],
+    unique: true,
+    only: { a: ['a', 1, null] },
+    rows: (r: Fields | null) => (['a', 1, null].includes(scalar(r?.a) as 1) ? [[r?.deep?.a]] : [])
   }
 ].map(index => ({ ...index, definition: definitionOf('t/*/', index.fields, index) }))
 type Index = (typeof indexes)[number]
-const unique = indexes.at(-1)!
+const uniqueIndexes = indexes.filter(({ unique }) => unique)
 
 function compare(a: Scalar, b: Scalar): number {
   const rank = (value: Scalar): number => ['object', 'boolean', 'number', 'string'].indexOf(typeof value)
@@ -108,9 +115,9 @@ const other = fc.oneof(
   key.map((key): Command => ({ op: 'append', key: bytes(key), value: bytes('x') })),
   key.map((key): Command => ({ op: 'deleteRange', from: bytes(key), to: null })),
   fc
-    .integer({ min: 1, max: 8 })
+    .integer({ min: 1, max: 9 })
     .chain(id => fc.constantFrom<Command>({ op: 'dropIndex', id, isForced: true }, { op: 'rebuildIndex', id })),
-  fc.integer({ min: 5, max: 7 }).map((id): Command => ({ op: 'rebuildIndex', id, isGuarded: true })),
+  fc.integer({ min: 5, max: 8 }).map((id): Command => ({ op: 'rebuildIndex', id, isGuarded: true })),
   fc.constantFrom(...indexes).map(({ definition }) => declaration(definition, 't/1/', 20))
 )
 const round = fc.record({
@@ -157,22 +164,29 @@ function scan(records: readonly Plain[], { index, values, bounds, reverse, pendi
 
 const seen = { results: 0, incomplete: 0, duplicates: 0, conflicts: 0, duringCommands: 0 }
 
-async function write(harness: IndexHarness, changes: Changes): Promise<void> {
+function addsDuplicate(unique: Index, before: readonly Plain[], changes: Changes): boolean {
   const claimsOf = (record: Plain): string[] =>
     rowsOf(unique, record).flatMap(([value]) =>
       value === null ? [] : JSON.stringify([record.key.split('/')[1], value])
     )
-  const before = await harness.state.all({})
   const after = withChanges(before, changes)
-  const isDuplicate = after.some(record =>
+  return after.some(record =>
     claimsOf(record).some(
       claim =>
         !before.some(old => old.key === record.key && claimsOf(old).includes(claim)) &&
         after.some(other => other !== record && claimsOf(other).includes(claim))
     )
   )
-  const table = harness.state.machine.indexes
-  const isEnforced = table.find(unique.definition)?.state === 'ready' || table.all.some(({ isGuard }) => isGuard)
+}
+
+async function write(harness: IndexHarness, changes: Changes): Promise<void> {
+  const before = await harness.state.all({})
+  const violated = uniqueIndexes.filter(index => addsDuplicate(index, before, changes))
+  const isDuplicate = violated.length > 0
+  const enforced = harness.state.machine.indexes.all.filter(({ state, isGuard }) => state === 'ready' || isGuard)
+  const isEnforced = violated.some(({ definition }) =>
+    enforced.some(({ rule }) => rule.identity === keyText(definition))
+  )
   const commands = changes.map(([key, record]) => (record === null ? del(key) : putJson(key, record)))
   const [status] = await harness.run(commands.length === 1 ? commands[0]! : txn(commands))
   if (isEnforced || !isDuplicate) assert.equal(status, isDuplicate ? 'BAD_REQUEST' : 'ok')
