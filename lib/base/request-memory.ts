@@ -1,5 +1,6 @@
 // Limits the memory for the large requests of a node, across all its interfaces. A request that does not fit waits
 // before it is read, so none has to be refused.
+import { declareAccounts } from './accounts.ts'
 import type { Cancel, Env } from './env.ts'
 
 /** Requests up to this size are read immediately. It equals the initial HTTP/2 stream window, and one socket read. */
@@ -30,6 +31,10 @@ export class RequestMemory {
   constructor(env: Env, shareBytes = bytesMax) {
     this.#env = env
     this.#bytesMax = Math.min(bytesMax, shareBytes)
+    declareAccounts(env, () => ({
+      'bytes of large requests': { total: this.#used },
+      'large requests that wait': { total: this.#waiting.size }
+    }))
   }
 
   /**

@@ -1,5 +1,6 @@
 // A `Net` within one process, for tests and simulated clusters, with delays, partitions, resets and dead hosts.
 
+import { declareAccounts } from '../base/accounts.ts'
 import { assert } from '../base/assert.ts'
 import { type Cancel, type Done, type Env, failCallback } from '../base/env.ts'
 import { StrettoError } from '../base/errors.ts'
@@ -170,6 +171,7 @@ export class MemoryLink implements Link {
     this.handler = handler
     this.accepted = handler === null
     this.#network.links.add(this)
+    declareAccounts(net.env, () => (this.ended ? null : { 'pauses of connections': { total: this.#pauses } }))
   }
 
   get buffered(): number {

@@ -3,6 +3,7 @@
 import { MemoryNetwork } from '../network/memory-net.ts'
 import { hasQuorum } from '../raft/membership.ts'
 import type { NodeId } from '../raft/types.ts'
+import { AccountChecker } from './checks/accounts.ts'
 import { ClusterChecker } from './checks/cluster-checker.ts'
 import { SimulatedMessages } from './checks/messages.ts'
 import type { ClusterObserver } from './checks/observer.ts'
@@ -60,6 +61,7 @@ export class SimCluster {
   readonly #options: SimClusterOptions
   readonly #observer: ClusterObserver
   readonly #byName = new Map<string, SimNode>()
+  readonly #accounts = new AccountChecker()
   #broken: Error | null = null
 
   constructor(options: SimClusterOptions) {
@@ -67,6 +69,7 @@ export class SimCluster {
     this.#options = options
     this.#observer = options.observer ?? {}
     this.world = new Scheduler(seed)
+    this.world.audit = (processRun, read) => this.#accounts.auditOf(processRun)(read)
     this.leaseReads = options.leaseReads ?? (options.limits === 'small' && this.world.random('lease reads').chance(0.5))
     this.links = new NetworkLinks(this.world, this.memoryNetwork, delayMsMin, delayMsMax, this.faultCounts)
     this.checks = new ClusterChecker(() => this.world.now)
@@ -121,10 +124,16 @@ export class SimCluster {
     let met = false
     await this.world.runAsync(this.world.now + ms, () => {
       this.#checkActiveNode()
+      this.#accounts.afterEvent()
       met = until()
       return met
     })
     return met
+  }
+
+  /** Checks that no node or client still owes bytes, slots or credit. Call it when all calls have ended. */
+  checkAccountsSettled(): Promise<void> {
+    return this.#accounts.checkSettled(ms => this.runAsync(ms))
   }
 
   /** Closes all connections of a node from outside, those of clients too. */

@@ -177,6 +177,10 @@ class EventFeed implements WatchFeed {
     return this.#subscribers.size
   }
 
+  get credits(): number[] {
+    return Array.from(this.#subscribers.values(), ({ credit }) => credit)
+  }
+
   /** @param request - Msgpack [number of the last event that the client has | null, its cluster if another one?]. */
   begin(number: number, request: Uint8Array, credit: number): void {
     const [after, cluster] = readCursor(request)

@@ -2,11 +2,13 @@
 import { t } from 'tap'
 import type { OpenBackup } from '../../lib/backup/full/create-backup.ts'
 import { OpenBackups } from '../../lib/backup/full/open-backups.ts'
+import { AccountChecker } from '../../lib/sim/checks/accounts.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
 function createBackups() {
   const time = new VirtualTime()
-  const backups = new OpenBackups(time.env('n1'))
+  const accounts = new AccountChecker()
+  const backups = new OpenBackups({ ...time.env('n1'), audit: accounts.auditOf({ name: 'n1' }) })
   let closed = 0
   const begin = async (): Promise<OpenBackup> => ({
     size: 2,
@@ -16,7 +18,7 @@ function createBackups() {
     },
     close: () => closed++
   })
-  return { time, open: () => backups.open(begin), backups, closed: () => closed }
+  return { time, accounts, open: () => backups.open(begin), backups, closed: () => closed }
 }
 
 t.test('two backups can be read at the same time', async t => {
@@ -38,7 +40,7 @@ t.test('two backups can be read at the same time', async t => {
 })
 
 t.test('a backup ends when nobody has read from it for a minute', async t => {
-  const { time, open, closed } = createBackups()
+  const { time, accounts, open, closed } = createBackups()
   const pieces = (await open()).pieces()
   await pieces.next()
   time.run(59_000)
@@ -49,4 +51,5 @@ t.test('a backup ends when nobody has read from it for a minute', async t => {
   time.run(2_000)
   t.equal(closed(), 1)
   await t.rejects(pieces.next(), { code: 'TIMED_OUT' })
+  await t.resolves(accounts.checkSettled(ms => time.run(ms)))
 })

@@ -1,8 +1,6 @@
 // A client that lives through many failures loses neither its credit, nor its windows, nor its slots for ranges.
-import { type Test, t } from 'tap'
-import { FlowControl } from '../../lib/client/core/flow-control.ts'
+import { t } from 'tap'
 import { aheadBytesMin } from '../../lib/client/watch/credit-window.ts'
-import { WriteQueue } from '../../lib/client/write/write-queue.ts'
 import { type SimClient, SimClients } from '../helpers/sim/sim-clients.ts'
 import { upTo } from './contention/crowd.ts'
 
@@ -23,37 +21,12 @@ const failures: Readonly<Record<string, Failure>> = {
   }
 }
 
-/** Finds the flow controls and the write queue of a client, and counts the cost that each flow control holds. */
-function observeQueues(t: Test, { db }: SimClient) {
-  const flows = new Map<FlowControl, number>()
-  const queues = new Set<WriteQueue>()
-  for (const method of ['queued', 'dropped', 'ended'] as const) {
-    const original = FlowControl.prototype[method]
-    t.teardown(() => (FlowControl.prototype[method] = original))
-    FlowControl.prototype[method] = function (cost) {
-      flows.set(this, (flows.get(this) ?? 0) + (method === 'queued' ? cost : -cost))
-      original.call(this, cost)
-    }
-  }
-  const add = Reflect.get(WriteQueue.prototype, 'add')
-  t.teardown(() => (WriteQueue.prototype.add = add))
-  WriteQueue.prototype.add = function (write, terms) {
-    queues.add(this)
-    add.call(this, write, terms)
-  }
-  const firstCalls = Promise.all([db.put('text', 'no number'), db.get('text')])
-  // Nothing else has run meanwhile, so these belong to no other client of the process.
-  const [ownFlows, [queue]] = [[...flows.keys()], queues]
-  return { firstCalls, queue: queue!, heldCosts: () => ownFlows.map(flow => flows.get(flow)) }
-}
-
 for (const [name, fail] of Object.entries(failures)) {
   t.test(`calls of every kind leave nothing behind after ${name}`, async t => {
     const sim = await new SimClients(1, 1).awaitBootstrap()
     const client = (await sim.clients(1))[0]!
     const { db } = client
-    const { firstCalls, queue, heldCosts } = observeQueues(t, client)
-    await sim.end(firstCalls)
+    await sim.end(db.put('text', 'no number'))
     for (const round of upTo(rounds)) {
       const controller = new AbortController()
       const options = { timeout, signal: controller.signal }
@@ -75,9 +48,7 @@ for (const [name, fail] of Object.entries(failures)) {
     }
     const ranges = await sim.end(Promise.all(upTo(70).map(() => db.range({ prefix: 'text' }).toArray())))
     t.equal(ranges.flat().length, 70)
-    await sim.rest(2_000)
-    t.strictSame(heldCosts(), [0, 0], 'the cost of each call has left its window')
-    t.equal(queue.bytes, 0)
+    await t.resolves(sim.cluster.checkAccountsSettled())
   })
 
   t.test(`a watch still has credit after ${name}`, async t => {
@@ -103,7 +74,10 @@ for (const [name, fail] of Object.entries(failures)) {
         puts.map(({ revision }) => revision)
       )
       controller.abort()
+      await sim.cluster.checkAccountsSettled()
     }
+    await watch.return!()
+    await t.resolves(sim.cluster.checkAccountsSettled())
   })
 }
 
@@ -118,5 +92,6 @@ t.test('a range still has credit after each failure, during which its caller rea
     await sim.rest(50)
     await fail(sim, client, new AbortController())
     for (const key of groups[at]!) t.equal((await sim.end(entries.next())).value?.key, key)
+    await sim.cluster.checkAccountsSettled()
   }
 })

@@ -7,6 +7,7 @@ import { framesOf, type QueryFrame, writeHello, writeQueryFrame } from '../../li
 import { ClientService } from '../../lib/server/clients/client-service.ts'
 import { type ClientServiceLimits, clientServiceLimits } from '../../lib/server/clients/client-service-parts.ts'
 import { RequestObservers } from '../../lib/server/clients/request-observers.ts'
+import { AccountChecker } from '../../lib/sim/checks/accounts.ts'
 import type { Source, StateMachine } from '../../lib/state/state-machine.ts'
 import { HandMachine } from '../helpers/node/fake-node-parts.ts'
 import { ScriptedNode, type ScriptedNodeOptions } from '../helpers/node/scripted-node.ts'
@@ -94,6 +95,7 @@ export class Harness {
   running = true
   isKeyValue = true
   revision = 0
+  readonly accounts = new AccountChecker()
   readonly findings: string[] = []
   leader: string | null = 'n1'
 
@@ -103,6 +105,7 @@ export class Harness {
     observers?: RequestObservers
   ) {
     this.play = new ScriptedNode(options)
+    this.play.env.audit = this.accounts.auditOf({ name: 'n1' })
     this.memory = new RequestMemory(this.play.env)
     const runtime = (): { node: ScriptedNode['node']; machine: StateMachine } | null =>
       this.running ? { node: this.play.node, machine: this.machine } : null

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import t from 'tap'
 import { type ConnectionLimits, connectionLimitsFor } from '../../lib/server/http/connection-limits.ts'
 import { type ConnectionKind, ConnectionTable } from '../../lib/server/http/connection-table.ts'
+import { AccountChecker } from '../../lib/sim/checks/accounts.ts'
 
 const limits: ConnectionLimits = { link: 2, http: 2, membership: 1, peer: 1, total: 8 }
 
@@ -15,12 +16,15 @@ function createPort() {
     timers.set(call, now + ms)
     return () => void timers.delete(call)
   }
-  const table = new ConnectionTable({ now: () => now, after }, { warn: facts => lines.push(facts) }, limits)
+  const accounts = new AccountChecker()
+  const audit = accounts.auditOf({ name: 'n1' })
+  const table = new ConnectionTable({ now: () => now, after, audit }, { warn: facts => lines.push(facts) }, limits)
   const connect = (remoteAddress = 'a', remotePort = ++ports) => {
     const socket = { remoteAddress, remotePort, isOpen: true, destroy: () => void (socket.isOpen = false) }
     return Object.assign(socket, { closed: table.accept(socket) })
   }
   const advance = (ms: number): void => {
+    accounts.checkSums()
     now += ms
     for (const [call, at] of timers) if (at <= now && timers.delete(call)) call()
   }

@@ -164,7 +164,9 @@ for (const [ending, end] of Object.entries(endings)) {
         }
         if (stage !== 'queued') harness.settle()
         end(harness, connection)
+        harness.accounts.checkSums()
         recover(harness, connection)
+        await harness.accounts.checkSettled(ms => harness.play.time.run(ms))
         if (connection.link.closed) connection = harness.connected()
       }
       t.strictSame(measureCapacity(harness, connection), capacity, kind)

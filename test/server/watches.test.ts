@@ -9,6 +9,7 @@ import type { WatchFeed, WatchSink } from '../../lib/state/watch-feed.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
 class FakeFeed implements WatchFeed {
+  readonly credits = []
   readonly sink: WatchSink
   readonly begun: number[] = []
   readonly calls: string[] = []

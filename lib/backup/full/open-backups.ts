@@ -1,5 +1,6 @@
 // The backups that a node is sending to clients. Their number and idle time are limited, because each one keeps the
 // node from deleting old files of its state.
+import { declareAccounts } from '../../base/accounts.ts'
 import type { Cancel, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { OpenBackup } from './create-backup.ts'
@@ -13,8 +14,9 @@ export class OpenBackups {
   readonly #env: Pick<Env, 'after'>
   #count = 0
 
-  constructor(env: Pick<Env, 'after'>) {
+  constructor(env: Pick<Env, 'after' | 'audit'>) {
     this.#env = env
+    declareAccounts(env, () => ({ 'open backups': { total: this.#count } }))
   }
 
   /** @throws StrettoError OVERLOADED */

@@ -1,4 +1,5 @@
 // The events that an application's state machine publishes, delivered in order and once each, even across reconnects.
+import { declareAccounts } from '../../base/accounts.ts'
 import { isBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors.ts'
 import { clientFrameKind } from '../../protocol/client.ts'
@@ -45,6 +46,12 @@ export class EventStream extends PagedIterator<PublishedEvent> implements AsyncI
   ) {
     super(signal)
     this.#subscription = new EventSubscription(subscriptions, after, clusterId, this)
+    declareAccounts(subscriptions.context.env, () => {
+      if (this.isEnded) return null
+      return {
+        'unread bytes of drained watches': { total: this.hasWaiting ? this.#subscription.unreadBytes : 0, parts: [] }
+      }
+    })
     if (this.listenToSignal()) subscriptions.start(this.#subscription)
   }
 

@@ -1,4 +1,5 @@
 // A watch: streams changes in order and exactly once to its consumer.
+import { declareAccounts } from '../../base/accounts.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { Queue } from '../../base/queue.ts'
 import { PendingCall } from '../core/call.ts'
@@ -47,6 +48,10 @@ export class WatchStream extends QueuedIterator implements Subscriber, AsyncItem
     this.#knownRevision = settings.after ?? 0
     this.#subscriptions = subscriptions
     this.subscription = new Subscription(subscriptions, settings, this)
+    declareAccounts(subscriptions.context.env, () => {
+      if (this.isEnded) return null
+      return { 'unread bytes of drained watches': { total: this.hasWaiting ? this.waitingBytes : 0, parts: [] } }
+    })
   }
 
   start(): void {

@@ -62,7 +62,7 @@ export class Logins {
   constructor(parts: LoginParts) {
     this.#parts = parts
     this.#limit = new GuessLimit(parts.env)
-    this.secrets = new Secrets(parts.derive)
+    this.secrets = new Secrets(parts.derive, parts.env)
     this.tokenExpiry = new TokenExpiry({
       env: parts.env,
       clusterTime: () => this.#time,

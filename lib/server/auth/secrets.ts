@@ -3,6 +3,7 @@
 // A node remembers which password it has verified last for each user, as a keyed hash that is useless elsewhere: when
 // all clients connect again after a fault, each user costs scrypt once.
 import { createHash, createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
+import { type AuditedEnv, declareAccounts } from '../../base/accounts.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { withoutFinalLineBreak } from '../../network/secret-value.ts'
 
@@ -48,8 +49,9 @@ export class Secrets {
   #last: Promise<unknown> = Promise.resolve()
   #waiting = 0
 
-  constructor(derive: DeriveKey = deriveWithScrypt) {
+  constructor(derive: DeriveKey = deriveWithScrypt, env: AuditedEnv = {}) {
     this.#derive = derive
+    declareAccounts(env, () => ({ 'passwords being hashed': { total: this.#waiting } }))
   }
 
   /** The hash to store for a new password. @throws StrettoError OVERLOADED */

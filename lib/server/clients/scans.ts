@@ -30,6 +30,11 @@ export class Scans {
     this.#link = link
   }
 
+  /** What each scan has left of the credit from its client. The node itself gives the credit for the first page. */
+  get credits(): number[] {
+    return Array.from(this.#open.values(), ({ credit }) => credit - this.#limits.pageBytesMax)
+  }
+
   /** Registers a scan. Refuses it and returns null if there are too many. */
   begin(number: number): ActiveScan | null {
     if (this.#open.has(number) || this.#open.size >= this.#limits.scansMax) {

@@ -11,6 +11,7 @@
 //   unadmitted connections loses its oldest one. So a host that opens many connections at the same time cannot displace
 //   the peer or the probe of another host.
 import type { Socket } from 'node:net'
+import { declareAccounts } from '../../base/accounts.ts'
 import type { Cancel, Env } from '../../base/env.ts'
 import { LineLimit, type NodeLog } from '../../node/run/log.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
@@ -60,10 +61,19 @@ export class ConnectionTable {
   /** The connections that wait to be closed, with their timers. */
   readonly #closing = new Map<Connection, Cancel>()
 
-  constructor(env: Pick<Env, 'now' | 'after'>, log: Pick<NodeLog, 'warn'>, limits: ConnectionLimits) {
+  constructor(env: Pick<Env, 'now' | 'after' | 'audit'>, log: Pick<NodeLog, 'warn'>, limits: ConnectionLimits) {
     this.#env = env
     this.#log = log
     this.#limits = limits
+    declareAccounts(env, () => {
+      const open = [...this.#open.values()]
+      const admitted = Object.entries(this.#admitted).map(([kind, total]) => {
+        const parts = open.map(({ state }) => Number(state === kind))
+        return [`admitted ${kind} connections`, { total, parts, kind: 'lasting' }] as const
+      })
+      const total = open.reduce((sum, { requests }) => sum + requests, 0)
+      return { ...Object.fromEntries(admitted), 'requests of HTTP/1': { total } }
+    })
   }
 
   /** Counts a new connection. Call the returned function when it has closed. */

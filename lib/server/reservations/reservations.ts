@@ -3,6 +3,7 @@
 // No write ever waits here: a write that waited would hold back all later ones of its client. Instead, a commit that
 // its client can repeat is replaced by a command whose condition cannot hold, and the client then asks for a
 // reservation itself. All other writes pass, so a reservation is no lock.
+import { declareAccounts } from '../../base/accounts.ts'
 import { concatBytes, readU16, writeU32 } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
@@ -19,7 +20,7 @@ import { readCommands } from '../../state/kv/commands/command-table.ts'
 import { type GrantCallback, ReservationTable } from './reservation-table.ts'
 
 interface ReservationsParts {
-  readonly env: Pick<Env, 'now' | 'after'>
+  readonly env: Pick<Env, 'now' | 'after' | 'audit'>
   /** True while this node is the leader of a key-value store. */
   readonly grants: () => boolean
   readonly rightsOf: (caller: Caller | null) => Pick<Rights, 'read' | 'write'>
@@ -42,6 +43,10 @@ export class Reservations {
       if (this.#endedWrites === this.#acceptedWrites) next()
       else this.#grants.push({ after: this.#acceptedWrites, next })
     })
+    declareAccounts(parts.env, () => ({
+      'writes that grants wait for': { total: this.#acceptedWrites - this.#endedWrites },
+      'waiting grants': { total: this.#grants.length }
+    }))
   }
 
   /** Returns false if the frame is no request about a reservation. @throws StrettoError BAD_REQUEST */

@@ -1,5 +1,6 @@
 // Virtual time: one ordered queue of events. The same code, options and seed give the same order.
 
+import type { ReadAccounts } from '../../base/accounts.ts'
 import { assert } from '../../base/assert.ts'
 import type { Cancel, Env } from '../../base/env.ts'
 import { FollowUps } from '../../base/follow-ups.ts'
@@ -62,6 +63,8 @@ export class Scheduler {
   activeProcess: ProcessRun | null = null
   /** An event may have settled promises of another process. */
   hasSettled = false
+  /** Gets the accounts that the code of a process declares. */
+  audit: (processRun: ProcessRun, read: ReadAccounts) => void = () => {}
   #now = 0
   #number = 0
   #digest = 0x811c9dc5
@@ -112,7 +115,8 @@ export class Scheduler {
       // Rounds up by a nanosecond: a timer must never run before its time by the process's own clock.
       after: (ms, wake) => this.after(ms > 0 ? ms / processRun.rate + 1e-6 : 0, processRun, wake),
       ...processRun.followUps.scheduling(turn => void this.after(0, processRun, turn)),
-      random: below => random.below(below)
+      random: below => random.below(below),
+      audit: read => this.audit(processRun, read)
     }
   }
 

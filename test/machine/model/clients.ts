@@ -34,6 +34,7 @@ export class Clients {
   readonly #draws: Draws
   readonly #model: SequentialModel
   readonly #env: Env
+  readonly #leader: ModelLeader
   readonly #network = new MemoryNetwork()
   readonly #service: ClientService
   readonly #clients = new Map<string, MachineClient>()
@@ -44,13 +45,14 @@ export class Clients {
   #pending = 0
 
   constructor(draws: Draws, leader: ModelLeader, model: SequentialModel, requests: Requests) {
-    const env = leader.time.env('clients')
+    const env = { ...leader.time.env('clients'), audit: leader.accounts.auditOf({ name: 'clients' }) }
     const noted = (event: () => void) => (): void => {
       this.mayHaveSettled = true
       event()
     }
     this.#draws = draws
     this.#model = model
+    this.#leader = leader
     this.#env = { ...env, after: (ms, wake) => env.after(ms, noted(wake)), defer: turn => env.defer(noted(turn)) }
     this.#service = createService(leader, requests, command => this.#checkOf(this.#calls.get(toHex(command))!))
     this.#network.delayMs = () => draws.below(3)
@@ -81,6 +83,7 @@ export class Clients {
     const behind = this.#reads.filter(isBehind)
     await pass(300)
     assert.ok(!behind.some(isBehind), 'each live query of a client has the last answer')
+    await this.#leader.accounts.checkSettled(pass)
     for (const host of this.#clients.keys()) this.#close(host)
     await pass(1_000)
     if (this.#failures.length > 0) throw this.#failures[0]

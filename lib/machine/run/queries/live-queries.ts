@@ -87,6 +87,9 @@ export class LiveQueries {
       get count() {
         return subscribers.size
       },
+      get credits() {
+        return Array.from(subscribers.values(), ({ credit }) => credit)
+      },
       begin: (number, call, credit) => {
         const subscriber = { number, sink, feed, siblings: subscribers, query: this.#queryOf(call), credit, sent: null }
         subscribers.set(number, subscriber)

@@ -16,6 +16,10 @@ export class ConcurrencyLimit {
     this.#most = most
   }
 
+  get taken(): number {
+    return this.#taken
+  }
+
   /**
    * Calls `start` when a slot is free, possibly synchronously.
    * The task calls `over` when it ends; only the first call counts.

@@ -54,6 +54,10 @@ export class ConnectionWatches implements WatchFeed, WatchDelivery {
     return this.#watches.size
   }
 
+  get credits(): number[] {
+    return Array.from(this.#watches.values(), ({ credit }) => credit)
+  }
+
   begin(number: number, bytes: Uint8Array, credit: number): void {
     const { parts, limits, ended } = this.#hub
     if (ended !== null) throw ended
