@@ -38,7 +38,7 @@ export class Payments {
   /** The executor of the leader that was lost last. */
   #crashed: unknown = null
 
-  constructor(attempts = 3) {
+  constructor(attempts = 3, concurrency = 16) {
     const state = {
       results: table<[label: string, result: EffectResult], number>(),
       rung: table<number>(),
@@ -76,7 +76,11 @@ export class Payments {
     const { commands, queries } = plain
     const limited = { ...state, charge: effect<Work>({ attempts }) }
     const timers = { alarm: ring, bell: ring }
-    const handlers = { charge: this.#handler, mail: this.#handler, hook: { handler: this.#handler, concurrency: 1 } }
+    const handlers = {
+      charge: { handler: this.#handler, concurrency },
+      mail: this.#handler,
+      hook: { handler: this.#handler, concurrency: 1 }
+    }
     const machine = defineMachine({ state: limited, commands, queries, timers, results: { charge } })
     this.leader = new ManualLeader(machine, handlers)
     this.withRule = this.leader.host

@@ -9,6 +9,8 @@ import type { SequentialModel } from './sequential-model.ts'
 interface HandlerCall extends EffectAttempt {
   readonly name: EffectName
   readonly data: string
+  /** The handler throws or hangs, unless its leader is lost first. */
+  hasFailure?: boolean
   state: 'running' | 'succeeded' | 'failed'
 }
 
@@ -50,7 +52,10 @@ export class Handlers {
       else if (result.cause === 'lost') assert.ok(this.#mayLoseAttempts)
       else {
         const { attempt, state } = calls.at(-1)!
-        assert.deepEqual([attempt, state], [attemptsMax, result.cause === 'threw' ? 'failed' : 'running'])
+        assert.equal(state, result.cause === 'threw' ? 'failed' : 'running')
+        assert.ok(attempt === attemptsMax || (attempt > attemptsMax && this.#mayLoseAttempts))
+        const failures = calls.filter(call => call.hasFailure)
+        assert.ok(failures.length >= attemptsMax, 'lost leaders use up no attempt')
         this.#draws.reached.add('a final failure')
       }
     }
@@ -68,6 +73,7 @@ export class Handlers {
     const fails =
       call.attempt === 2 ? draws.chance(0.5) : call.attempt === 1 && draws.has('failing tasks') && draws.chance(0.5)
     const end = fails ? draws.pick(['failed', 'failed', 'running']) : 'succeeded'
+    call.hasFailure = end !== 'succeeded'
     if (end !== 'running' && draws.chance(0.3)) {
       call.state = end
       if (end === 'failed') throw intendedBug

@@ -6,6 +6,7 @@ import { packValue } from '../../values.ts'
 import { decodeRowKey, encodeRowKey, keySpace, nameIn, taskGroupOf } from '../rows/keys.ts'
 import type { WritableRows } from '../rows/stored-rows.ts'
 import type { RunnerParts, RunnerTurn } from '../runner.ts'
+import { usedAttempts } from './attempt-policy.ts'
 import type { HandlerCall, HandlerResult } from './handler-call.ts'
 import {
   deleteTask,
@@ -44,7 +45,9 @@ export function storeEffectEnd(parts: RunnerParts, ended: EndedAttempt, turn: Ru
 
 /** The work of a handler whose value cannot be stored is done, and must not be repeated. */
 function isFinal({ result, task, settings }: EndedAttempt): boolean {
-  return result !== null && (result.ok || result.cause === 'unstorable' || task.failures + 1 >= settings.attemptsMax)
+  if (result === null) return false
+  if (result.ok || result.cause === 'unstorable' || result.cause === 'lost') return true
+  return usedAttempts(task) + 1 >= settings.attemptsMax
 }
 
 function updateEffect(rows: WritableRows, current: Task, ended: EndedAttempt, date: number): void {
