@@ -7,7 +7,7 @@ import { quotedLengthMax, shorten } from '../base/message-text.ts'
 import { reportedMistakes, warnOfMistake } from '../client/mistakes/warning.ts'
 import { hasPlainPrototype } from './values.ts'
 
-/** The key under which a context has the name of its function. An application may bundle its own copy of this module. */
+/** The key under which a context has the name of its function. An application may bundle a copy of this module. */
 export const functionName = /* @__PURE__ */ Symbol.for('stretto.functionName')
 
 const warningsPerFunctionMax = 16
@@ -58,11 +58,14 @@ export class FieldCounts {
 
 /** Visits the fields or the items of a value. Returns 1 for a plain object, and otherwise 0. */
 function visitParts(value: unknown, visit: (name: string | null, part: unknown) => void): number {
-  if (Array.isArray(value) || value instanceof Set || value instanceof Map)
-    for (const item of value.values()) visit(null, item)
-  if (typeof value !== 'object' || value === null || !hasPlainPrototype(value)) return 0
-  for (const name of Object.keys(value)) visit(name, Reflect.get(value, name))
-  return 1
+  if (typeof value !== 'object' || value === null) return 0
+  if (hasPlainPrototype(value)) {
+    for (const name of Object.keys(value)) visit(name, Reflect.get(value, name))
+    return 1
+  }
+  if (/^\[object (?:Array|Set|Map)\]$/.test(Object.prototype.toString.call(value)))
+    for (const item of (value as Set<unknown>).values()) visit(null, item)
+  return 0
 }
 
 /** Returns a text such as `lines[].note`. The keys of a record are data, so what looks like an id becomes a star. */

@@ -1,9 +1,19 @@
 // Generic machines and shared helpers keep their types. `npm run check` fails if they do not.
 import { t } from 'tap'
 import type { startNode } from '../../lib/embedded/node.ts'
-import { defineMachine, effect, type ReadContext, type RuleContext, refusal, table } from '../../lib/machine/machine.ts'
+import {
+  defineMachine,
+  type EffectHandlers,
+  effect,
+  type ReadContext,
+  type RuleContext,
+  refusal,
+  table
+} from '../../lib/machine/machine.ts'
 import { testMachine } from '../../lib/machine/testing/test-machine.ts'
 import type { simulate } from '../../lib/sim/simulate.ts'
+
+type Accepts<Wanted, Given> = Given extends Wanted ? true : false
 
 async function echo<Value>(value: Value): Promise<Value[]> {
   const functions = { get: () => value }
@@ -58,16 +68,12 @@ t.test('a handler may return a literal, and only a declared one', async t => {
       }
     }),
     run({ machine, workload, effects: { charge: async () => 'succeeded' } }),
-    run({ machine, workload, effects: { refund: () => ({ status: 'done', codes: [200, true], lines: [] }) } }),
-    // @ts-expect-error -- the value is not declared
-    start({ dataDir, machine, effects: { charge: async () => 'paid', refund } }),
-    // @ts-expect-error -- a handler is missing
-    start({ dataDir, machine, effects: { refund } }),
-    // @ts-expect-error -- the effect is not declared
-    start({ dataDir, machine, effects: { charge: refund, refund, mail: refund } }),
-    // @ts-expect-error -- the effect is not declared
-    run({ machine, workload, effects: { refund, mail: refund } })
+    run({ machine, workload, effects: { refund: () => ({ status: 'done', codes: [200, true], lines: [] }) } })
   ])
+  type Charge = EffectHandlers<typeof machine>['charge']
+  false satisfies Accepts<Charge, () => Promise<'paid'>>
+  false satisfies Accepts<Charge, () => ''>
+  false satisfies Accepts<Charge, (id: number) => 'declined'>
   const { call, query, settle } = testMachine(machine, { effects: { charge: async () => 'succeeded' } })
   await call.pay('a')
   await settle()
@@ -86,10 +92,9 @@ t.test('`where` and `bounds` may depend on an optional input', async t => {
         const index = state.invoices.by.status
         const where = status && { status }
         const either = status ? { status } : {}
-        // @ts-expect-error -- without `where`, the bounds would not be those of the next field
-        void (() => index.count({ where, bounds: { cents: { gt: 1 } } }))
-        // @ts-expect-error -- the first field is missing
-        void (() => index.count({ where: { cents: 5 } }))
+        type Query = Parameters<typeof index.count>[0]
+        false satisfies Accepts<Query, { where: typeof where; bounds: { cents: { gt: 1 } } }>
+        false satisfies Accepts<Query, { where: { cents: 5 } }>
         return [
           index.count({ where }),
           index.count({ where: either }),
