@@ -1,8 +1,8 @@
 // A call that only waits for a lock, a permit or a leadership outlasts any outage. In virtual time.
 import { t } from 'tap'
-import type { AcquireOptions, Held, StrettoError } from '../../lib/client/client.ts'
+import { type AcquireOptions, type Held, StrettoError } from '../../lib/client/client.ts'
 import type { Client } from '../../lib/client/kv-client.ts'
-import { byCreation } from '../../lib/client/lock/wait-queue.ts'
+import { byCreation, WaitQueue } from '../../lib/client/lock/wait-queue.ts'
 import { freshSeeds } from '../helpers/daily.ts'
 import { type SimClient, SimClients } from '../helpers/sim/sim-clients.ts'
 
@@ -112,6 +112,21 @@ t.test('a revoked lease ends a waiter, also after it has joined again', async t 
     await sim.rest(5000)
     t.equal(waiter.state, 'LOCK_LOST')
   }
+})
+
+t.test('a waiter that joins again outlasts temporary refusals, but not a final one', async t => {
+  const sim = await new SimClients(5, 1).awaitBootstrap()
+  const { db } = sim.client()
+  await sim.end(db.lock('l', { ttl: '1h' }))
+  const waiter = track(db.lock('l', { ttl: '1s' }))
+  await sim.rest(500)
+  const codes = (['OVERLOADED', 'NO_SPACE', 'SESSION_EXPIRED', 'LOCK_LOST', 'PERMISSION_DENIED'] as const).values()
+  t.capture(WaitQueue.prototype, 'enter', () =>
+    Promise.reject(new StrettoError(codes.next().value!, 'refused', { fate: 'not-applied' }))
+  )
+  await crashFor(sim, 2000)
+  await sim.rest(10_000)
+  t.equal(waiter.state, 'PERMISSION_DENIED')
 })
 
 t.test('an outage at any moment of taking a permit blocks nobody, and only a call that may wait retries', async t => {
