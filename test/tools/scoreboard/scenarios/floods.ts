@@ -39,11 +39,9 @@ export const floods: Scenarios = {
     phases: { slow: { syncMs: 80, ms: 4_000 } }
   }),
   'cheap-commands-far': flood({ clients: 'b', callers: 300, phases: { far: { ...far, ms: 6_000 } } }),
-  'distance-rises': flood({
-    clients: 'AAA',
-    callers: 750,
-    phases: { near: { ruleMs: 2, ms: 3_000 }, far: { ...far, ms: 6_000 }, later: { ms: 2_000 } }
-  }),
+  'distance-rises': risingDistance('AAA', farMs),
+  'distance-rises-to-80-ms': risingDistance('AAA', 80),
+  'distance-rises-for-1-client': risingDistance('A', farMs),
   'distance-falls': flood({
     clients: 'BB',
     callers: 120,
@@ -103,6 +101,11 @@ export const floods: Scenarios = {
     for await (const _ of db.watch({ prefix: 'key/', initial: true })) if (seenAt.push(testbed.now) === count) break
     return { 'time for 12 MiB, ms': duration(seenAt.at(-1)! - seenAt[0]!) }
   })
+}
+
+function risingDistance(clients: string, roundTripMs: number): Scenario {
+  const phases = { near: { ruleMs: 2, ms: 3_000 }, far: { roundTripMs, ms: 6_000 }, later: { ms: 2_000 } }
+  return flood({ clients, callers: 750, phases })
 }
 
 function flood(settings: Flood): Scenario {
