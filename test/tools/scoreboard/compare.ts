@@ -15,7 +15,7 @@ export interface Stage {
 
 /** The first seeds only decide whether the others are worth their CPU time. */
 export const screening: Stage = { seeds: 4, deviationsMin: 1.8 }
-/** Chance alone makes a row worse less than once in 5,000 times. There are hundreds of rows, so it must be that rare. */
+/** Chance alone makes a row worse less than once in 5,000 times. Hundreds of rows need it to be that rare. */
 export const decision: Stage = { seeds: 12, deviationsMin: 3.4 }
 
 /** The share of the recorded mean by which a row may move in any case. */

@@ -1,4 +1,4 @@
-// Work of many steps, in round trips between regions. The client is beside the leader, unless a scenario says otherwise.
+// Work of many steps, in round trips between regions. By default, the client is beside the leader.
 import * as v from 'valibot'
 import { createCollection } from '../../../../lib/collection/collection.ts'
 import { type AddOptions, createQueue } from '../../../../lib/queue/queue.ts'

@@ -1,6 +1,6 @@
 // Many callers, below and above the capacity, while distance, disks and the cost of commands change.
 //
-// A *quiet* client makes one cheap call at a time beside the flood. Its wait shows how long the queues of the nodes are.
+// A *quiet* client makes one cheap call at a time beside the flood. Its wait shows the length of the queues.
 import { defineMachine } from '../../../../lib/machine/machine.ts'
 import { MachineRelease } from '../../../../lib/machine/run/release.ts'
 import { achieved, duration, type Figures, incidents, labelled, type Scenario, type Scenarios } from '../scenario.ts'

@@ -64,7 +64,7 @@ export function planCalls({ calls, clients, ms }: Competition, random: Random): 
 }
 
 /**
- * Returns the wait of each call in one queue that knows the future, or null if the call fails there. Calls run once, the
+ * Returns the wait of each call in one queue that knows the future, or null if it fails there. Calls run once, the
  * oldest first, and only if they will end in time. A turn takes their work, a round trip to the client, and a commit.
  * This is a yardstick and not a bound: another order can favour one kind of calls.
  */

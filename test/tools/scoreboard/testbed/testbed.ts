@@ -19,7 +19,7 @@ import type { Figures, Scenario } from '../scenario.ts'
 import { VirtualCpu } from './cpu.ts'
 import { type NetworkConditions, Regions } from './regions.ts'
 
-/** A scenario can change these while it runs. By default, a round trip and a sync take 1 ms, and nothing else counts. */
+/** A scenario can change these while it runs. By default, a round trip and a sync take 1 ms, and all else is free. */
 export interface Conditions extends Partial<NetworkConditions> {
   readonly syncMs?: number
 }
