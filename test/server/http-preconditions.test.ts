@@ -1,5 +1,9 @@
 // `ETag`, `If-Match` and `If-None-Match` at the keys of a real node.
 import { t } from 'tap'
+import { connect } from '../../lib/client/client.ts'
+import { conflictingRevision, writeAtRevisions } from '../../lib/server/http/conditional-write.ts'
+import type { RevisionSet } from '../../lib/server/http/preconditions.ts'
+import { previousValuesBytesMax } from '../../lib/state/kv/commands/execute.ts'
 import { startEtcdNode } from '../etcd/etcd-node.ts'
 
 const { store } = await startEtcdNode(t)
@@ -79,6 +83,20 @@ t.test('a refusal names the header and has the current entry, and if-revision ke
   t.equal((await send('PUT', 'k?if-revision=99999', { 'if-match': '*' })).status, 409)
   t.equal((await send('PUT', `k?if-revision=${revision}`, { 'if-none-match': '*' })).status, 412)
   t.equal((await send('PUT', `k?if-revision=${revision}`, { 'if-match': '*' })).status, 200)
+})
+
+t.test('a refusal that has no room for the entry does not count as an absent key', async t => {
+  const { revision } = await db.put('large', 'v'.repeat(previousValuesBytesMax / 4))
+  await using bytes = connect([store.address], { valueEncoding: 'bytes' })
+  const write = (allowed: RevisionSet) =>
+    writeAtRevisions(bytes, 'large', null, allowed).then(() => 'applied', conflictingRevision)
+  // The calls of one tick share a record, whose refusals have room for four such values.
+  const fill = () => Array.from({ length: 4 }, () => bytes.delete('large', { ifRevision: 0 }).catch(() => {}))
+  for (const [revisions, expected] of [
+    [[99_999], revision],
+    [[99_999, revision], 'applied']
+  ] as const)
+    t.equal((await Promise.all([...fill(), write({ kind: 'only', revisions })])).at(-1), expected)
 })
 
 t.test('a read follows its headers, and is never stored', async t => {

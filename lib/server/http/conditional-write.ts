@@ -1,5 +1,5 @@
 // Writes a key only if its revision is in a set, with the conditions that the store has.
-import { StrettoError } from '../../base/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors.ts'
 import type { Client } from '../../client/client.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
@@ -27,33 +27,47 @@ export async function writeAtRevisions(
 ): Promise<Written> {
   const write = (condition: { readonly ifRevision?: number }): Promise<Written> =>
     value === null ? db.delete(key, condition) : db.put(key, value, condition)
-  if (allowed.kind === 'only') return writeAtOneOf(allowed, ifRevision => write({ ifRevision }))
-  if (allowed.revisions.length === 0) return write({})
-  const { succeeded, responses, revision } = await db
-    .txn()
-    .if(...allowed.revisions.map(each => cmp(key).modRevision.ne(each)))
-    .then(value === null ? op.delete(key) : op.put(key, value))
-    .else(op.get(key))
-    .commit()
-  if (succeeded) return { ...responses[0], revision }
-  throw new StrettoError('CONDITION_FAILED', 'the key has an excluded revision', { current: responses[0] })
-}
-
-/** The comparisons of a transaction cannot express alternatives, but a failed write reports the current revision. */
-async function writeAtOneOf(allowed: RevisionSet, write: (ifRevision: number) => Promise<Written>): Promise<Written> {
-  for (let revision = allowed.revisions[0] ?? impossibleRevision; ; ) {
+  if (allowed.kind === 'except' && allowed.revisions.length === 0) return write({})
+  // Comparisons cannot express alternatives, so a list takes a second attempt if the key is at another of its revisions.
+  for (let ifRevision = allowed.revisions[0] ?? impossibleRevision; ; ) {
     try {
-      return await write(revision)
+      return await (allowed.kind === 'only' ? write({ ifRevision }) : writeExceptAt(db, key, value, allowed.revisions))
     } catch (error) {
-      const current = conflictingRevision(error)
-      if (current === null || !contains(allowed, current)) throw error
-      revision = current
+      if (!isFailedCondition(error)) throw error
+      // A refusal has no room for a large entry after a retry, or among many others. The key may still exist.
+      const current = error.current === undefined ? await db.get(key) : error.current
+      ifRevision = revisionOf(current)
+      const { code, message, fate, operationId } = error
+      if (!contains(allowed, ifRevision)) throw new StrettoError(code, message, { fate, operationId, current })
     }
   }
 }
 
+/** The transaction does not read the key, because the cluster might not keep a large result for a retry. */
+async function writeExceptAt(
+  db: Client<Uint8Array>,
+  key: string | Uint8Array,
+  value: Uint8Array | null,
+  excluded: readonly number[]
+): Promise<Written> {
+  const { succeeded, responses, revision } = await db
+    .txn()
+    .if(...excluded.map(each => cmp(key).modRevision.ne(each)))
+    .then(value === null ? op.delete(key) : op.put(key, value))
+    .commit()
+  if (succeeded) return { ...responses[0], revision }
+  throw new StrettoError('CONDITION_FAILED', 'the key has an excluded revision')
+}
+
 /** Returns the revision of the key that has failed a condition, or null for any other error. */
 export function conflictingRevision(error: unknown): number | null {
-  if (!(error instanceof StrettoError) || error.code !== 'CONDITION_FAILED') return null
-  return isEntry(error.current) ? error.current.modRevision : 0
+  return isFailedCondition(error) ? revisionOf(error.current) : null
+}
+
+function revisionOf(current: StrettoError['current']): number {
+  return isEntry(current) ? current.modRevision : 0
+}
+
+function isFailedCondition(error: unknown): error is StrettoError {
+  return hasCode(error, 'CONDITION_FAILED')
 }
