@@ -121,10 +121,10 @@ t.test('restored nodes run as a cluster, and the printed command starts one that
   const cluster = new Running(['cluster', '--data-dir', dataDir])
   t.teardown(() => cluster.stop())
   await cluster.printed(/The cluster is ready: 3 nodes/)
-  const kill = async (id: string): Promise<void> => {
+  const kill = async (id: string, state = '2 of 3 nodes are running: .* has a majority'): Promise<void> => {
     const [, pid] = await cluster.printed(new RegExp(`${id} is ready at \\S+, process (\\d+)`))
     process.kill(Number(pid), 'SIGKILL')
-    await cluster.printed(new RegExp(`${id} \\| was killed by SIGKILL; 2 of 3 nodes are running: .* has a majority`))
+    await cluster.printed(new RegExp(`${id} \\| was killed by SIGKILL; ${state}`))
   }
   await kill('n2')
   const [, command = ''] = await cluster.printed(/n2 \| start it again in another terminal: npx stretto (.*)\n/)
@@ -134,4 +134,10 @@ t.test('restored nodes run as a cluster, and the printed command starts one that
   await kill('n3')
   const get = ['get', 'k', '-o', 'value', '--timeout', '30s', '--endpoints', nodes.get('n2')!]
   t.equal((await runCommand(get)).out, 'v\n')
+
+  // The whole cluster cannot start again while n2 has its port.
+  await kill('n1', '1 of 3 nodes are running: no majority')
+  await cluster.printed(/n1 \| start it again in another terminal/)
+  await cluster.ended()
+  t.match(cluster.err, /stop n2, which you have started elsewhere, before you run it again/)
 })
