@@ -28,7 +28,7 @@ export async function writeAtRevisions(
   const write = (condition: { readonly ifRevision?: number }): Promise<Written> =>
     value === null ? db.delete(key, condition) : db.put(key, value, condition)
   if (allowed.kind === 'except' && allowed.revisions.length === 0) return write({})
-  // Comparisons cannot express alternatives, so a list takes a second attempt if the key is at another of its revisions.
+  // Comparisons cannot express alternatives, so the write is repeated if the key has another allowed revision.
   for (let ifRevision = allowed.revisions[0] ?? impossibleRevision; ; ) {
     try {
       return await (allowed.kind === 'only' ? write({ ifRevision }) : writeExceptAt(db, key, value, allowed.revisions))
