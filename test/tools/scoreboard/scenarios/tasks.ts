@@ -17,6 +17,7 @@ export const tasks: Scenarios = {
   'two-failovers': failovers([4, 1], bulkPayment, 100),
   'five-quick-failovers': failovers([4, 1, 1, 1, 1], bulkPayment, 200),
   'ten-failovers': failovers([4, 1, 20, 20, 20, 20, 20, 20, 20, 20], payment, 400),
+  'five-pairs-of-failovers': failovers([4, 1, 60, 1, 60, 1, 60, 1, 60, 1], payment, second),
   'failovers-of-slow-effects': failovers([30, 1], slowPayment, 2 * second),
   'culprit-of-same-name': oneCulprit(culprit(payment), payment),
   'culprit-of-other-name': oneCulprit(culprit(mail), payment),
