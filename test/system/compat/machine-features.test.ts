@@ -125,12 +125,14 @@ async function checkLostAttempts(t: Test, writer: Program, reader: Program): Pro
   const counted = join(directory, 'counted')
   cpSync(after(3), counted, { recursive: true })
   await (await startAndAwaitLoss(writer, counted)).node.stop()
-  for (const dataDir of [counted, after(3)]) {
-    const { node, payments } = await startAndAwaitLoss(reader, dataDir)
-    t.has(await reader.runHere(['machine', 'retry', 'effect', 'charge', '--endpoints', listen]), { code: 0 })
-    t.strictSame(await payments(), [['a', id]])
-    await node.stop()
-  }
+  const waiting = await startAndAwaitLoss(reader, counted)
+  t.has(await reader.runHere(['machine', 'retry', 'effect', 'charge', '--endpoints', listen]), { code: 0 })
+  t.strictSame(await waiting.payments(), [['a', id]])
+  await waiting.node.stop()
+  // Releases record a running suspect differently, so the reader may repeat it without counting a failure.
+  const running = await startBilling(t, reader, listen, after(3), hooks)
+  t.strictSame(await running.payments(), [['a', id]])
+  await running.node.stop()
 }
 
 for (const release of releases) {
