@@ -32,6 +32,23 @@ t.test('a deploy leaves no old voter or learner behind, even if the new leader t
   }
 })
 
+t.test('after the end of a cluster, only its last voter cannot have missed an erasure', async t => {
+  for (const at of [0, 1]) {
+    const stopAndReturn = async (site: Site): Promise<void> => {
+      const all = await start(site, 2)
+      const restarts = []
+      for (const instance of all) {
+        restarts.push(site.fleet.shelve(instance))
+        await site.until('its end', () => !instance.isRunning)
+      }
+      restarts[at]!()
+      await site.until('the restore', () => all[at]!.isRunning && all[at]!.readiness.ready)
+      t.equal(await hasMark(all[at]!.node.runtime!.directory, erasureDueMark), at === 0)
+    }
+    await checkSite(stopAndReturn)
+  }
+})
+
 t.test('an instance that returns in time is no longer retired, and a later one joins again', t =>
   checkSite(async site => {
     const { fleet } = site
