@@ -7,6 +7,7 @@ import { type FileHandle, open, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 import type { Env } from '../../base/env.ts'
+import { findForeignFile } from '../../storage/files/directory-contents.ts'
 
 const ballastBytesMax = 67_108_864
 /** The ballast takes at most 1/50 of the file system. */
@@ -120,8 +121,12 @@ export class Ballast {
 
   async #drop(): Promise<void> {
     this.#whole = false
-    // If the file cannot be deleted, the disk stays full and the node keeps waiting.
-    await rm(this.#path, { force: true }).catch(() => {})
+    try {
+      // A full disk is noticed before the first start has refused a directory with the files of another program.
+      if (findForeignFile(this.#directory) === undefined) await rm(this.#path, { force: true })
+    } catch {
+      // If the file cannot be deleted, the disk stays full and the node keeps waiting.
+    }
   }
 
   #pause(ms: number): Promise<void> {

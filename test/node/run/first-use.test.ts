@@ -4,8 +4,10 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { t } from 'tap'
 import { readShape } from '../../../bin/support/cluster/cluster-shape.ts'
+import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { startNode, startStore } from '../../../lib/embedded/embed.ts'
 import { repairDirectory } from '../../../lib/offline/repair.ts'
+import { Ballast } from '../../../lib/server/maintenance/ballast.ts'
 import { jsonMachine } from '../../../lib/state/application/json-machine.ts'
 import { findForeignFile } from '../../../lib/storage/files/directory-contents.ts'
 import { createLogDatabase } from '../../../lib/storage/leveldb/create-database.ts'
@@ -46,6 +48,12 @@ t.test('a file that a node would destroy is named, and stays as it is', async t 
   t.equal(plant(withEmptyLog, 'log/20270101.log', ''), findForeignFile(withEmptyLog))
   plant(withState, 'memory', '')
   t.equal(dirname(plant(withState, 'state-2027/notes')), findForeignFile(withState))
+})
+
+t.test('a full disk does not cost another program its file named ballast', async t => {
+  const path = plant(directoryOf(t), 'ballast')
+  await new Ballast(realEnv(), dirname(path), 0).remove()
+  t.equal(readFileSync(path, 'utf8'), text)
 })
 
 t.test('the LevelDB of another program is refused, but not the remains of an interrupted start', async t => {
