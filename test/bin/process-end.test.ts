@@ -236,7 +236,6 @@ t.test('a node whose log output is not read serves requests and stops', async t 
   t.equal(code, 0)
 })
 
-/** False for zombies, too. */
 function isReady(address: string): Promise<boolean> {
   return fetch(`http://${address}/readyz`).then(
     ({ ok }) => ok,

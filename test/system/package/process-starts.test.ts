@@ -138,7 +138,8 @@ function startsOf(node: string): Readonly<Record<string, Start>> {
 async function run(t: Test, node: string, { args = [], env = {}, prints = works }: Start): Promise<void> {
   const directory = t.testdir({})
   const prefix = `${bucket.requests.length}-${Math.random()}-`
-  const variables = { ...process.env, ...bucket.variables, NODE_NO_WARNINGS: '1', ...env }
+  // An inherited NODE_OPTIONS would override that of an --env-file.
+  const variables = { ...process.env, ...bucket.variables, NODE_OPTIONS: undefined, NODE_NO_WARNINGS: '1', ...env }
   const child = spawn(node, [...args, program, directory, prefix], { cwd: project.directory, env: variables })
   const closed = once(child, 'close')
   t.teardown(() => child.kill())
