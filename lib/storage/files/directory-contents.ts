@@ -43,6 +43,7 @@ export function findForeignFile(dataDir: string): string | undefined {
     if (name === 'memory') return readPage(path, 0)?.every(byte => byte === 0) === false
     if (name === 'starting') return sizeOf(path) > 0 && readPage(path, 0)?.toString() !== 'log'
     if (name === 'ballast') return sizeOf(path) > 0 && new Set(readPage(path, 0)).size < ballastValuesMin
+    if (name === 'erasure-due') return namesIn(path).length > 0 || readPage(path, 0) !== null
     return name === 'last-backup' && sizeOf(path) > 0
   }
   // An interrupted start leaves a database without data, and LevelDB writes nothing before it has created its lock.

@@ -38,7 +38,14 @@ function plant(directory: string, name: string, content: string | Uint8Array = t
 
 t.test('a file that a node would destroy is named, and stays as it is', async t => {
   const inLog = ['20270101.log', '7.ldb', '7.sst', '1.dbtmp', 'LOG', 'LOG.old', 'CURRENT', 'MANIFEST-000001']
-  for (const name of ['memory', 'starting', 'ballast', 'last-backup', ...inLog.map(each => `log/${each}`)]) {
+  for (const name of [
+    'memory',
+    'starting',
+    'ballast',
+    'last-backup',
+    'erasure-due',
+    ...inLog.map(each => `log/${each}`)
+  ]) {
     const directory = directoryOf(t)
     const path = plant(directory, name)
     await t.rejects(runStore(directory), { message: `would overwrite or delete ${path}: move that file` })
@@ -46,6 +53,8 @@ t.test('a file that a node would destroy is named, and stays as it is', async t 
   }
   const [withEmptyLog, withState] = [directoryOf(t), directoryOf(t)]
   t.equal(plant(withEmptyLog, 'log/20270101.log', ''), findForeignFile(withEmptyLog))
+  const withMark = directoryOf(t)
+  t.equal(dirname(plant(withMark, 'erasure-due/notes')), findForeignFile(withMark))
   plant(withState, 'memory', '')
   t.equal(dirname(plant(withState, 'state-2027/notes')), findForeignFile(withState))
 })
