@@ -7,7 +7,6 @@ import { connect as connectTcp } from 'node:net'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { WebSocket } from 'ws'
-import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
 import { grpcCode } from '../../lib/etcd/errors.ts'
 import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
@@ -15,6 +14,7 @@ import { healthRequest, healthResponse } from '../../lib/etcd/services/health-se
 import { authenticateRequest, authenticateResponse, putRequest, putResponse } from '../../lib/etcd/wire/messages.ts'
 import { connectionLimitsFor } from '../../lib/server/http/connection-limits.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
+import { freeBasePort } from '../helpers/cluster/free-base-port.ts'
 import { InProcessNode } from '../helpers/cluster/in-process-node.ts'
 import { NodeProcess } from '../helpers/cluster/real-cluster.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
@@ -37,7 +37,8 @@ t.test('leaked clients of every kind leave room for files, peers and probes', { 
     const place = ['--id', id, '--listen', `127.0.0.1:${port}`, '--data-dir', join(directory, id), '--ballast', '0']
     return [...place, '--tls-cert', cert, '--tls-key', key, '--tls-ca', ca, '--etcd-api']
   }
-  const [port, otherPort] = (await freePorts(2)) as [number, number]
+  // The second port stays unused for long, so it must be one that the system gives to no other socket.
+  const port = await freeBasePort(2)
   const address = `127.0.0.1:${port}`
   const node = new NodeProcess(await argumentsOf('n1', port), limitedProgram)
   t.teardown(() => node.kill())
@@ -76,7 +77,7 @@ t.test('leaked clients of every kind leave room for files, peers and probes', { 
   for (const path of ['/livez', '/readyz', '/health', '/status', '/metrics']) t.equal(await statusOf(path), 200, path)
   t.match(await connectEtcd().call('Health/Check', [healthRequest, healthResponse], {}), { status: 1 })
 
-  const joiner = new InProcessNode([...(await argumentsOf('n2', otherPort)), '--join', address, '--learner'])
+  const joiner = new InProcessNode([...(await argumentsOf('n2', port + 1)), '--join', address, '--learner'])
   t.teardown(() => joiner.stop())
   await t.resolves(joiner.ready(), 'another node joins')
   await t.resolves(Promise.all([clients[0]!.put('a', ''), ...etcdClients.map(put)]), 'earlier clients are served')
