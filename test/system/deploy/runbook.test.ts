@@ -127,7 +127,9 @@ t.test('an operator follows the runbook', { skip }, async site => {
       head -c 1M /dev/urandom | ${curlWithLogin} -f -X PUT --data-binary @- https://10.0.0.1:7001/v1/kv/tmp/$key
     done`)
     await awaitLevel('low')
-    for (const command of inlineCommandsOf('runbook/disk-space')) await operator(command)
+    // This cluster is a store, so the section for defined machines does not apply.
+    for (const command of inlineCommandsOf('runbook/disk-space'))
+      if (!command.startsWith('stretto machine ')) await operator(command)
     await awaitLevel('ample')
     t.equal(await storedValue(), 'placed')
   })
