@@ -28,7 +28,7 @@ export const strongFiles: readonly string[] = Object.entries({
   queue: 'equal-ids job-run',
   raft: 'cluster core leases members paper reads',
   'raft/scripts': 'snapshot',
-  server: 'early-query released-resources',
+  server: 'early-query http-preconditions node-port released-resources',
   'server/auth': 'logins',
   sim: 'accounts schedules',
   'sim/defined': 'limits',

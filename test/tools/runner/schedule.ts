@@ -9,6 +9,8 @@ import { type Duration, type Durations, durationOf } from './durations.ts'
 
 /** Each job of the rotation is due once in this many days. */
 export const turns = 7
+/** Decides which jobs share a day. If the jobs of one day no longer fit, try another number. */
+const daySalt = 93
 /** Shorter jobs keep the order of their paths, because neighbours execute the same code, which V8 then has compiled. */
 const longSeconds = 5
 /** The recorded times of shorter jobs are too coarse to tell whether they wait. */
@@ -40,7 +42,7 @@ export function plan({ jobs, rotation, daily = [], changedFiles = [], durations,
     const { seconds } = durationOf(job, durations)
     return seconds < longSeconds ? 0 : seconds
   }
-  const isDue = (job: string): boolean => daily.includes(job) || hashOf(job) % turns === day % turns
+  const isDue = (job: string): boolean => daily.includes(job) || hashOf(`${job} ${daySalt}`) % turns === day % turns
   // Each day has another order, so that a slow host does not always leave out the same jobs.
   const ranks = new Map(jobs.filter(job => rotation.includes(job)).map(job => [job, hashOf(`${day} ${job}`)]))
   const rotating = [...ranks.keys()].toSorted((a, b) => ranks.get(a)! - ranks.get(b)!)
