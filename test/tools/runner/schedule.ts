@@ -9,10 +9,12 @@ import { type Duration, type Durations, durationOf } from './durations.ts'
 
 /** Each job of the rotation is due once in this many days. */
 export const turns = 7
-/** Decides which jobs share a day. If the jobs of one day no longer fit, try another number. */
-const daySalt = 93
+/** Decides which jobs share a day. Of the numbers below 100, this one spreads their CPU time most evenly. */
+const daySalt = 66
 /** Shorter jobs keep the order of their paths, because neighbours execute the same code, which V8 then has compiled. */
 const longSeconds = 5
+/** Due jobs of this length begin first, because near the deadline only shorter ones still fit. */
+const bulkySeconds = 30
 /** The recorded times of shorter jobs are too coarse to tell whether they wait. */
 const measurableSeconds = 2
 /** Another job begins while this part of a CPU is idle. Less would slow down the tests that run in real time. */
@@ -43,6 +45,7 @@ export function plan({ jobs, rotation, daily = [], changedFiles = [], durations,
     return seconds < longSeconds ? 0 : seconds
   }
   const isDue = (job: string): boolean => daily.includes(job) || hashOf(`${job} ${daySalt}`) % turns === day % turns
+  const isBulky = (job: string): boolean => secondsOnOneCpu(job, durations) >= bulkySeconds
   // Each day has another order, so that a slow host does not always leave out the same jobs.
   const ranks = new Map(jobs.filter(job => rotation.includes(job)).map(job => [job, hashOf(`${day} ${job}`)]))
   const rotating = [...ranks.keys()].toSorted((a, b) => ranks.get(a)! - ranks.get(b)!)
@@ -53,7 +56,7 @@ export function plan({ jobs, rotation, daily = [], changedFiles = [], durations,
   ])
   return {
     required: jobs.filter(job => !ranks.has(job)).toSorted((a, b) => weight(b) - weight(a)),
-    due: rotating.filter(isDue),
+    due: rotating.filter(isDue).toSorted((a, b) => Number(isBulky(b)) - Number(isBulky(a))),
     changed: [...changed],
     spare: others.filter(job => !changed.has(job))
   }
