@@ -47,7 +47,10 @@ async function changeQueues({ db }: SimQueue, queues: readonly ModelledQueue[]):
   const changes = drawChanges(queues)
   if (random.chance(0.5)) await Promise.all(changes.map(change => send(change.queue, change)))
   else {
-    changes.push(...drawChanges(queues))
+    // As documented, `remove` does not see a job that its own transaction adds without `replace`.
+    const isAdded = ({ queue, id }: Change): boolean =>
+      changes.some(earlier => earlier.kind === 'add' && earlier.queue === queue && earlier.id === id)
+    changes.push(...drawChanges(queues).filter(change => change.kind !== 'remove' || !isAdded(change)))
     const failure = random.chance(0.2) ? new Error('the function fails') : null
     const transaction = db.transact(async tx => {
       for (const change of changes) await send(tx.in(change.queue), change)
