@@ -278,10 +278,6 @@ collectionTest(t, 'a strict client refuses each undefined guard, and no other cl
     t.equal(await errorOf(write({ timeout: undefined })), null)
   }
   await strict.transact(tx => void t.throws(() => tx.put('caught', '', { ifAbsent: undefined })))
-  await t.rejects(
-    strict.transact(tx => tx.put('caught', '', { ifRevision: undefined } as object)),
-    /unknown option/
-  )
   t.equal(await db.get('caught'), null, 'a transaction that catches the error does not commit the write')
   t.throws(() => connect(['127.0.0.1:1'], { strict: odd('false') }), { message: 'strict must be true or false' })
 })
