@@ -1,5 +1,5 @@
 // The words in which the terminal and the HTML page describe a run and its results.
-import { formatSize } from '../../lib/base/size-text.ts'
+import { formatSize } from '../../lib/base/text/size-text.ts'
 import { countText, type Metric, numberText } from '../runner/metric.ts'
 import { type Comparison, conclusionOf, type Result, type SystemResult } from '../runner/result.ts'
 import type { SkippedCase } from '../runner/runner.ts'

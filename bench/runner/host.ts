@@ -13,7 +13,7 @@ import {
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { systemErrorCode } from '../../lib/base/usage-error.ts'
+import { systemErrorCode } from '../../lib/base/errors/usage-error.ts'
 import { medianOf } from './spread.ts'
 
 const syncsCount = 50

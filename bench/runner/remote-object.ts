@@ -1,7 +1,7 @@
 // Calls the methods of an object in a child process. Arguments and results travel as structured clones.
 import type { ChildProcess } from 'node:child_process'
 import { assert } from '../../lib/base/assert.ts'
-import { errorText } from '../../lib/base/usage-error.ts'
+import { errorText } from '../../lib/base/errors/usage-error.ts'
 import { killAll } from './processes.ts'
 
 export type Methods<Target> = Record<keyof Target, (...args: never[]) => unknown>

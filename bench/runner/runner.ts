@@ -6,7 +6,7 @@
 //   Their order is reversed from round to round, and a ratio compares only turns of one round.
 // - Work that a system has deferred, such as a compaction, gets time to end before the turn of another one.
 // - A result is reported as soon as its case has ended, so an error or an interruption loses only the current case.
-import { errorText } from '../../lib/base/usage-error.ts'
+import { errorText } from '../../lib/base/errors/usage-error.ts'
 import { awaitIdle } from './host.ts'
 import { compareSystems, type Result, type SystemResult, summarize } from './result.ts'
 import { Testbed } from './testbed.ts'

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import { homedir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { launcherFile } from '../../bin/launcher.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
 
 /** Loads a file that `findClient` has found. */
 export const loadPackage = createRequire(launcherFile)

@@ -1,6 +1,6 @@
 // `stretto certs`: creates a CA, and certificates for nodes and clients.
 import type { Command } from 'commander'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import type { StoredCertificate } from '../../lib/network/tls/directory.ts'
 import { ownHosts } from '../../lib/network/tls/files.ts'
 import { anyNode } from '../../lib/network/tls/identity.ts'

@@ -1,7 +1,7 @@
 // `stretto check-history FILE`: checks whether a recorded history is linearizable, and prints a counterexample if not.
 import { createReadStream } from 'node:fs'
 import type { Command } from 'commander'
-import { errorText, UsageError } from '../../lib/base/usage-error.ts'
+import { errorText, UsageError } from '../../lib/base/errors/usage-error.ts'
 import { readJsonLines } from '../../lib/import/json-lines.ts'
 import { HistoryReader, MalformedHistory, type StoreOperation } from '../../lib/sim/history/history-file.ts'
 import { type Counterexample, checkLinearizable, configurationsMaxDefault } from '../../lib/sim/history/linearizable.ts'

@@ -1,7 +1,7 @@
 // `stretto get KEY...`: reads keys, or a range of keys, at one revision.
 import { type Command, Option } from 'commander'
-import { formatDuration, parseDuration } from '../../lib/base/duration-text.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
+import { formatDuration, parseDuration } from '../../lib/base/text/duration-text.ts'
 import type { Client, Key } from '../../lib/client/client.ts'
 import { jsonOfEntry, type PlainEntry } from '../../lib/node/json-entry.ts'
 import { type Consistency, consistencies } from '../../lib/protocol/client.ts'

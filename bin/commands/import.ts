@@ -2,8 +2,8 @@
 
 import { open } from 'node:fs/promises'
 import type { Command } from 'commander'
-import { parseDuration } from '../../lib/base/duration-text.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
+import { parseDuration } from '../../lib/base/text/duration-text.ts'
 import { EntryImport, type ImportedEntry } from '../../lib/import/entry-import.ts'
 import type { RowTerms } from '../../lib/import/rows/read-rows.ts'
 import { warnOfUnsortableTimes } from '../../lib/import/unsortable-times.ts'

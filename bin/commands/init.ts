@@ -1,9 +1,9 @@
 // `stretto init`: creates the cluster of nodes that wait for this command, or for addresses that are gone for good.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { parseDuration } from '../../lib/base/duration-text.ts'
-import { StrettoError } from '../../lib/base/errors.ts'
-import { errorText } from '../../lib/base/usage-error.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
+import { errorText } from '../../lib/base/errors/usage-error.ts'
+import { parseDuration } from '../../lib/base/text/duration-text.ts'
 import { goneAfterMs } from '../../lib/network/bootstrap-contacts.ts'
 import type { NodeStatus } from '../../lib/node/status.ts'
 import { NodeHttp } from '../support/cluster/node-http.ts'

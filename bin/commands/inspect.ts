@@ -1,6 +1,6 @@
 // `stretto inspect DIR`: shows the content of a stopped node's data directory and checks all of it for corruption.
 import type { Command } from 'commander'
-import { formatSize } from '../../lib/base/size-text.ts'
+import { formatSize } from '../../lib/base/text/size-text.ts'
 import type { Inspection } from '../../lib/offline/inspect.ts'
 import { addOutputOption, type OfflineOptions, runOffline } from '../support/options/offline-options.ts'
 import { formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'

@@ -1,7 +1,7 @@
 // `stretto lease ...`: grants, renews, revokes and lists leases.
 import type { Command } from 'commander'
-import { formatDuration, parseDuration } from '../../lib/base/duration-text.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
+import { formatDuration, parseDuration } from '../../lib/base/text/duration-text.ts'
 import type { Client, LeaseInfo } from '../../lib/client/client.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
 import { ttlMsMax } from '../../lib/protocol/kv/commands.ts'

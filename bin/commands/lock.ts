@@ -1,6 +1,6 @@
 // `stretto lock NAME [-- COMMAND...]`: holds a lock while a command runs, or until interrupted.
 import type { Command } from 'commander'
-import { parseDuration } from '../../lib/base/duration-text.ts'
+import { parseDuration } from '../../lib/base/text/duration-text.ts'
 import type { Lock } from '../../lib/client/client.ts'
 import { ttlMsMax } from '../../lib/protocol/kv/commands.ts'
 import { reportOutages } from '../support/cluster/until-ready.ts'

@@ -1,7 +1,7 @@
 // `stretto members ...`: lists the members of a cluster and changes them.
 import { Argument, type Command } from 'commander'
-import { formatDuration } from '../../lib/base/duration-text.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
+import { formatDuration } from '../../lib/base/text/duration-text.ts'
 import type { MemberStatus } from '../../lib/client/client.ts'
 import { stuckText } from '../../lib/node/status.ts'
 import {

@@ -1,6 +1,6 @@
 // `stretto plan members ...`: previews a membership change without applying it.
 import { Argument, type Command } from 'commander'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import type { Plan, PlannedChange } from '../../lib/client/client.ts'
 import {
   addChangeOptions,

@@ -1,7 +1,7 @@
 // `stretto quota ...`: sets, lists and deletes limits for the keys below a prefix.
 import type { Command } from 'commander'
-import { formatSize, parseSize } from '../../lib/base/size-text.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
+import { formatSize, parseSize } from '../../lib/base/text/size-text.ts'
 import type { QuotaInfo } from '../../lib/client/client.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
 import { type Actions, addActions, printDone } from '../support/options/actions.ts'

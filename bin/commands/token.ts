@@ -1,6 +1,6 @@
 // `stretto token ...`: creates, lists and revokes tokens, with which programs log in.
 import type { Command } from 'commander'
-import { formatDuration, parseDuration } from '../../lib/base/duration-text.ts'
+import { formatDuration, parseDuration } from '../../lib/base/text/duration-text.ts'
 import { ttlMsMax } from '../../lib/protocol/kv/commands.ts'
 import { type Actions, addActions, printDone } from '../support/options/actions.ts'
 import { type ClientOptions } from '../support/options/client-options.ts'

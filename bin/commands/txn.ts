@@ -1,8 +1,8 @@
 // `stretto txn [FILE]`: runs an atomic transaction given as JSON.
 import type { Command } from 'commander'
-import { parseJson } from '../../lib/base/json.ts'
-import { textOf } from '../../lib/base/text.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
+import { parseJson } from '../../lib/base/text/json.ts'
+import { textOf } from '../../lib/base/text/text.ts'
 import { readInput } from '../support/input/read-input.ts'
 import { jsonOfResult, readTxnJson } from '../support/input/txn-json.ts'
 import { addClientOptions, type ClientOptions, useClient } from '../support/options/client-options.ts'

@@ -1,8 +1,8 @@
 // `stretto user ...`: adds, deletes and lists users, sets their passwords, and grants them roles.
 
 import type { Command } from 'commander'
-import { checkNewPassword } from '../../lib/base/pasted-value.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
+import { checkNewPassword } from '../../lib/base/text/pasted-value.ts'
 import type { UserInfo } from '../../lib/client/client.ts'
 import { readLoginFile } from '../../lib/network/secret-file.ts'
 import { askSecret, readPipedSecret } from '../support/input/read-secret.ts'

@@ -1,6 +1,6 @@
 // `stretto watch KEY`: prints changes as they happen, and resumes after the failure of a node or connection.
 import type { Command } from 'commander'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import type { Batch, Change, Client, WatchOptions as Wanted } from '../../lib/client/client.ts'
 import { reportOutages, untilReady } from '../support/cluster/until-ready.ts'
 import { CommandGroup, stopGraceMs } from '../support/locks/command-group.ts'

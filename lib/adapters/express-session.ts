@@ -1,10 +1,10 @@
 // A session store for express-session and @fastify/session: all servers share the sessions.
 import { isDeepStrictEqual } from 'node:util'
 import { type SessionData, Store as SessionStoreBase } from 'express-session'
-import { textOfThrown } from '../base/message-text.ts'
+import { textOfThrown } from '../base/errors/message-text.ts'
 import { callGuarded, printFailureOf } from '../base/process/guard.ts'
 import { cmp, op, type Store } from '../client/client.ts'
-import { jsonTextOf } from '../client/encoding.ts'
+import { jsonTextOf } from '../client/values/encoding.ts'
 import type { AnyStore } from './any-store.ts'
 import { leaseTtl } from './lease-ttl.ts'
 

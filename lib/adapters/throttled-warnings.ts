@@ -1,5 +1,5 @@
 // Reports failures that have no caller to throw to as process warnings, without flooding the log during an outage.
-import { textOfThrown } from '../base/message-text.ts'
+import { textOfThrown } from '../base/errors/message-text.ts'
 
 const intervalMs = 10_000
 

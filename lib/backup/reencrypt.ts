@@ -6,7 +6,7 @@
 //
 // The records of lineage (`owner/...`) are rewritten last. Every node reads them when it starts, so a node from which
 // the old key is removed too early reports that immediately, and not only in a later restore.
-import { UsageError } from '../base/usage-error.ts'
+import { UsageError } from '../base/errors/usage-error.ts'
 import { type BackupKeys, type FillRandom, isWrittenWith } from '../storage/backup/encryption.ts'
 import { decryptObject, withEncryption } from './objects/encrypted-store.ts'
 import { readLineage } from './objects/lineage.ts'

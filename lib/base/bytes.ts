@@ -140,3 +140,11 @@ export function ownCopy<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
   const copy: Uint8Array = Uint8Array.prototype.slice.call(bytes)
   return copy as Bytes
 }
+
+/** Returns the first key after all with this prefix, or null if there is none. Each character stands for a byte. */
+export function endOfTextPrefix(prefix: string): string | null {
+  let length = prefix.length
+  while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--
+  if (length === 0) return null
+  return prefix.slice(0, length - 1) + String.fromCharCode(prefix.charCodeAt(length - 1) + 1)
+}

@@ -1,7 +1,7 @@
 // Long work in short turns, between which requests are answered.
 
 import type { Env } from './env.ts'
-import { asStrettoError, type StrettoError } from './errors.ts'
+import { asStrettoError, type StrettoError } from './errors/errors.ts'
 import { soon, turnMs } from './follow-ups.ts'
 
 export interface Pace {

@@ -1,14 +1,15 @@
 // The key-value client: the whole store, the cluster, and opening and closing the connection.
 
+import { rejectUnknownOptions } from '../base/arguments.ts'
 import { Auth } from './auth/auth.ts'
 import { KvCluster } from './cluster/kv-cluster.ts'
-import { binary, codecOf, Namespace, pooledBinary, utf8 } from './encoding.ts'
 import { KvSessionClient } from './kv-session-client.ts'
 import { checkArgumentsOf } from './mistakes/ignored-arguments.ts'
-import { type CallOptions, type ClientOptions, knownOptions, rejectUnknownOptions } from './options.ts'
+import { type CallOptions, type ClientOptions, knownOptions } from './options.ts'
 import { Quotas } from './quotas/quotas.ts'
 import type { ClientParts } from './session-client.ts'
 import { Store } from './store.ts'
+import { binary, codecOf, Namespace, pooledBinary, utf8 } from './values/encoding.ts'
 
 /**
  * A client of a key-value cluster, as `connect` returns it. It connects on the first call and reconnects

@@ -1,12 +1,12 @@
 // Writes values of any size that a key can have. Values above 1 MiB can be stored only by a transaction.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { valueBytesMax } from '../protocol/kv/fields.ts'
-import type { Key } from './encoding.ts'
 import type { PutOptions } from './options.ts'
 import { leaseOf } from './request-options.ts'
 import type { Store } from './store.ts'
 import { cmp } from './txn/comparisons.ts'
 import { Op } from './txn/operations.ts'
+import type { Key } from './values/encoding.ts'
 
 /** Creates a put like `op.put`, which refuses values above 1 MiB. */
 export function putOfAnySize(

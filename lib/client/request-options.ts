@@ -1,28 +1,24 @@
 // Parses options that the cluster checks: conditions and leases of writes, and the consistency of reads.
 
-import { durationUnitsText, millisecondsOf } from '../base/duration.ts'
-import { refuseInput, StrettoError } from '../base/errors.ts'
+import { checkChoice, type Duration, parseCount, parseMs, rejectUnknownOptions } from '../base/arguments.ts'
+import { refuseInput, StrettoError } from '../base/errors/errors.ts'
+import { durationUnitsText, millisecondsOf } from '../base/text/duration.ts'
 import { type Consistency, consistencies } from '../protocol/client.ts'
 import { type Fencing, ttlMsMax, ttlMsMin } from '../protocol/kv/commands.ts'
 import { isLargeId, type LeaseId } from '../protocol/kv/fields.ts'
-import { encodeKey, type Namespace } from './encoding.ts'
 import {
-  checkChoice,
-  type Duration,
   type GetOptions,
   knownOptions,
   type LeaseOptions,
   type LeaseRef,
   type PutOptions,
-  parseCount,
-  parseMs,
   type RangeOptions,
   type ReadOptions,
-  rejectUnknownOptions,
   skipsUndecodable
 } from './options.ts'
 import { defaultRangeSettings, type RangeSettings } from './read/range.ts'
 import type { ReadRequirements } from './read/read-queue.ts'
+import { encodeKey, type Namespace } from './values/encoding.ts'
 
 /** The revision that the entry must have, null for any. @throws StrettoError BAD_REQUEST */
 export function conditionOf({ ifRevision, ifAbsent }: PutOptions): number | null {

@@ -1,6 +1,6 @@
 // Entries and results of calls, decoded from the responses of nodes.
 import { compareBytes, ownCopy } from '../base/bytes.ts'
-import { refuseInput } from '../base/errors.ts'
+import { refuseInput } from '../base/errors/errors.ts'
 import type { Consistency } from '../protocol/client.ts'
 import { readEntry } from '../protocol/kv/queries.ts'
 import type { EntryWithKey } from '../protocol/kv/read-page.ts'
@@ -13,7 +13,7 @@ import {
   type ReceivedKey,
   type UndecodableValue,
   undecodableError
-} from './encoding.ts'
+} from './values/encoding.ts'
 
 type PackedEntry = EntryWithKey<ReceivedKey>
 

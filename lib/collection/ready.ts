@@ -1,7 +1,9 @@
 // `ready`: declares the indexes of a collection, and waits for their builds.
-import { hasCode, StrettoError } from '../base/errors.ts'
-import { quote } from '../base/message-text.ts'
-import { type CallOptions, knownOptions, rejectUnknownOptions } from '../client/options.ts'
+
+import { rejectUnknownOptions } from '../base/arguments.ts'
+import { hasCode, StrettoError } from '../base/errors/errors.ts'
+import { quote } from '../base/errors/message-text.ts'
+import { type CallOptions, knownOptions } from '../client/options.ts'
 import type { IndexStatus } from '../protocol/kv/indexes/inspection.ts'
 import { declarationOf, retryAfterFailureMs } from './definition/declaration.ts'
 import type { ParsedIndex } from './definition/parse-indexes.ts'

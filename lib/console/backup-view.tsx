@@ -1,9 +1,9 @@
 // Downloads a backup, and checks backups in the browser.
 
 import { useState } from 'preact/hooks'
-import { isError } from '../base/errors.ts'
-import { formatSize } from '../base/size-text.ts'
-import { errorText } from '../base/usage-error.ts'
+import { isError } from '../base/errors/errors.ts'
+import { errorText } from '../base/errors/usage-error.ts'
+import { formatSize } from '../base/text/size-text.ts'
 import { type CheckedBackup, checkWholeBackup } from '../storage/backup/backup-check.ts'
 import { Fault } from './elements/components.tsx'
 import { saveFile } from './elements/save-file.ts'

@@ -1,6 +1,6 @@
 // The groups and the schedules of one job queue. Reading them takes time in proportion to the number of jobs, so they
 // are refreshed seldom, and after each change that the user makes.
-import { formatDuration, parseDuration } from '../base/duration-text.ts'
+import { formatDuration, parseDuration } from '../base/text/duration-text.ts'
 import type { GroupStats, JobGroupLimits, JobQueue, JobState } from '../queue/queue.ts'
 import { jobStates } from '../queue/store/job-listing.ts'
 import { Button, Fault, Table } from './elements/components.tsx'

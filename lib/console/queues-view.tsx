@@ -1,7 +1,7 @@
 // One table of all job queues, and the jobs of the chosen one.
 import { useState } from 'preact/hooks'
-import { formatDuration } from '../base/duration-text.ts'
-import { errorText } from '../base/usage-error.ts'
+import { errorText } from '../base/errors/usage-error.ts'
+import { formatDuration } from '../base/text/duration-text.ts'
 import { createQueue, type JobInfo, type JobQueue, type JobState } from '../queue/queue.ts'
 import { jobStates } from '../queue/store/job-listing.ts'
 import { listQueues } from '../queue/store/queue-names.ts'

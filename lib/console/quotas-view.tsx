@@ -1,7 +1,7 @@
 // Shows quotas with their use, and changes them.
 import { useState } from 'preact/hooks'
-import { formatSize, parseSize } from '../base/size-text.ts'
-import { errorText } from '../base/usage-error.ts'
+import { errorText } from '../base/errors/usage-error.ts'
+import { formatSize, parseSize } from '../base/text/size-text.ts'
 import type { QuotaInfo } from '../client/client.ts'
 import { Fault, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'

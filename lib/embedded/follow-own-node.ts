@@ -8,7 +8,7 @@
 //
 // A client that has had an answer cannot move: the restore may be missing writes and locks that the application has
 // seen. The instance must then end. That is checked before the node restores the backup, which would be wasted work.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import type { ClientContext } from '../client/connection/requests.ts'
 import { hasHadAnswer } from '../client/connection/seen-state.ts'
 import type { ControlledServer } from './controlled-server.ts'

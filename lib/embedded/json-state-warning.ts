@@ -1,7 +1,7 @@
 // Warns that a restart would change the state of a `jsonMachine`.
 //
 // The node goes on, because `load` may rebuild the value, and because a node that ended would lose it immediately.
-import { quote } from '../base/message-text.ts'
+import { quote } from '../base/errors/message-text.ts'
 import type { NodeLog } from '../node/run/log.ts'
 import type { SaveListener } from '../state/application/json-machine.ts'
 import { findNonJsonValue, nonJsonRemedy } from '../state/application/non-json-value.ts'

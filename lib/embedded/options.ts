@@ -1,5 +1,5 @@
 // The options of a node in the process of an application.
-import type { Duration } from '../client/options.ts'
+import type { Duration } from '../base/arguments.ts'
 import type { NodeLog } from '../node/run/log.ts'
 
 /** Options of every embedded node. */

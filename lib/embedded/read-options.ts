@@ -1,10 +1,10 @@
 // Validates the options of an embedded node: those of `stretto start`, named as in JavaScript.
 
 import { unescape } from 'node:querystring'
-import { respell } from '../base/option-text.ts'
+import { respell } from '../base/errors/option-text.ts'
+import { UsageError } from '../base/errors/usage-error.ts'
 import { requirePermissions } from '../base/process/permissions.ts'
-import { UsageError } from '../base/usage-error.ts'
-import { warnOfClientVariables, warnOfUnreadVariable } from '../client/unread-variables.ts'
+import { warnOfClientVariables, warnOfUnreadVariable } from '../client/nodejs/unread-variables.ts'
 import { embeddedLog, type NodeLog, silentLog } from '../node/run/log.ts'
 import { closestName } from '../options/closest-name.ts'
 import { isInDns } from '../options/dns-cluster.ts'

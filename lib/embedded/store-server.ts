@@ -1,8 +1,8 @@
 // Creates the node of `startStore`, and decides whether it runs in a worker thread or in that of the application.
 import { type NamingOptions, namesOthers } from '../backup/lease/names-others.ts'
+import { errorText, UsageError } from '../base/errors/usage-error.ts'
 import { maySync, requireSync } from '../base/process/permissions.ts'
 import { realEnv } from '../base/process/real-env.ts'
-import { errorText, UsageError } from '../base/usage-error.ts'
 import type { NodeLog } from '../node/run/log.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { linksInMemory } from '../server/clients/own-node-net.ts'

@@ -1,5 +1,5 @@
 // The session of the client of `startStore`, which can change its login and follow its node into another cluster.
-import { refuseInput } from '../base/errors.ts'
+import { refuseInput } from '../base/errors/errors.ts'
 import { loginOf } from '../client/auth/login.ts'
 import { resetSeen } from '../client/connection/seen-state.ts'
 import { KvSessionClient } from '../client/kv-session-client.ts'

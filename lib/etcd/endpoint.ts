@@ -1,5 +1,5 @@
 // A call of etcd's API: what it does, and both forms of its messages.
-import { textOf } from '../base/text.ts'
+import { textOf } from '../base/text/text.ts'
 import { EtcdError } from './errors.ts'
 import type { RequestOrigin } from './node-view.ts'
 import { type EarlierParts, JsonParts, type PartEncoder, ProtobufParts, ResponseParts } from './response-parts.ts'

@@ -1,6 +1,6 @@
 // Errors of etcd's API. Clients compare both their numbers and their messages.
-import { type ErrorCode, StrettoError } from '../base/errors.ts'
-import { shorten } from '../base/message-text.ts'
+import { type ErrorCode, StrettoError } from '../base/errors/errors.ts'
+import { shorten } from '../base/errors/message-text.ts'
 
 export const grpcCode = {
   ok: 0,

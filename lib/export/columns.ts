@@ -1,7 +1,7 @@
 // What the import and the export of a table agree on: the types of columns, and how columns form a key.
-import { quote } from '../base/message-text.ts'
-import { formatText } from '../base/pasted-value.ts'
-import { UsageError } from '../base/usage-error.ts'
+import { quote } from '../base/errors/message-text.ts'
+import { UsageError } from '../base/errors/usage-error.ts'
+import { formatText } from '../base/text/pasted-value.ts'
 import { WrittenNumber } from './exact-json.ts'
 
 /** `utc` is a date whose times are in UTC unless they name a zone. `[]` marks an array as PostgreSQL writes it. */

@@ -1,6 +1,7 @@
 // Reads and writes JSON without rounding a number unnoticed, as JSON.parse does with a 64-bit id.
-import { parseJson } from '../base/json.ts'
-import { quotedLengthMax, shorten } from '../base/message-text.ts'
+
+import { quotedLengthMax, shorten } from '../base/errors/message-text.ts'
+import { parseJson } from '../base/text/json.ts'
 
 const levelsMax = 1_000
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g

@@ -3,7 +3,7 @@
 // A writer sees the records twice, because the last one can still add a column or show that the keys need one. So a
 // record that fits no table is refused before anything is written. An import with the `importTerms` of a writer returns
 // the same keys and records, except where `warnings` says otherwise.
-import { UsageError } from '../base/usage-error.ts'
+import { UsageError } from '../base/errors/usage-error.ts'
 import { isUnsortableTime } from '../protocol/kv/indexes/instant.ts'
 import { ColumnChoice } from './column-choice.ts'
 import { type ColumnType, type ColumnTypes, keyColumn, quoteEscaped, type TypeName } from './columns.ts'

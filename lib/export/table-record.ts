@@ -1,6 +1,6 @@
 // Reads a stored entry as a row of a table.
-import { errorText, UsageError } from '../base/usage-error.ts'
-import { decodeText } from '../client/encoding.ts'
+import { errorText, UsageError } from '../base/errors/usage-error.ts'
+import { decodeText } from '../client/values/encoding.ts'
 import { keyColumn, quoteEscaped } from './columns.ts'
 import { isFieldMap, parseWithWrittenNumbers } from './exact-json.ts'
 

@@ -1,5 +1,5 @@
 // Holds the puts that an index has refused, because a later write of the same import may free their unique values.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import type { PutOptions } from '../client/options.ts'
 import { putOfAnySize } from '../client/put-value.ts'
 import type { Store } from '../client/store.ts'

@@ -1,6 +1,6 @@
 // Writes the entries of an import into a running cluster, and tracks the line at which a failed import can continue.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import type { Client } from '../client/client.ts'
 import { putValue } from '../client/put-value.ts'
 import { WriteSeries } from '../client/write/write-series.ts'

@@ -1,6 +1,6 @@
 // Copies keys and leases of a running etcd into the store, and follows its changes until its clients have moved.
 import { setTimeout as pass } from 'node:timers/promises'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { cmp } from '../client/client.ts'
 import { putValue } from '../client/put-value.ts'
 import type { Store } from '../client/store.ts'

@@ -1,5 +1,5 @@
 // Recognizes the errors with which an index refuses a write.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 
 export interface IndexRefusal {
   /** `oversized` concerns the entries of one record, and `tooManyEntries` those of the whole command. */

@@ -2,7 +2,7 @@
 //
 // A change that takes a value must follow the change that frees it. Changes that wait for each other, as in an exchange
 // of two values, must be one transaction. The result is only a plan: the cluster still checks every write.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import type { Store } from '../client/store.ts'
 import { listIndexes } from '../collection/admin/index-admin.ts'
 import { keyBytes, keyText } from '../protocol/kv/key-text.ts'

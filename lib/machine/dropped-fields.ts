@@ -3,7 +3,7 @@
 // The rule: a field is dropped if the output has lost it more often than it has lost the objects that can hold it. The
 // items of an array, a set or a map are counted together, so a schema may sort, filter or convert them. Callers choose
 // the names of fields, so the warnings are limited in number and length.
-import { quotedLengthMax, shorten } from '../base/message-text.ts'
+import { quotedLengthMax, shorten } from '../base/errors/message-text.ts'
 import { reportedMistakes, warnOfMistake } from '../client/mistakes/warning.ts'
 import { hasPlainPrototype } from './values.ts'
 

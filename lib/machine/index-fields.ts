@@ -1,9 +1,10 @@
 // Checks the indexes that a table declares, and gives their fields the one spelling in which they are stored.
 //
 // A stored field is its path, after `-` if it descends, and before `~` if it ignores case.
-import { refuseInput } from '../base/errors.ts'
-import { quote } from '../base/message-text.ts'
-import { rejectUnknownOptions } from '../client/options.ts'
+
+import { rejectUnknownOptions } from '../base/arguments.ts'
+import { refuseInput } from '../base/errors/errors.ts'
+import { quote } from '../base/errors/message-text.ts'
 import type { RowIndexFields } from './index-types.ts'
 
 export interface IndexOfTable {

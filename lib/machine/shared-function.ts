@@ -2,7 +2,7 @@
 //
 // A call of a shared function runs nothing. It returns a placeholder, which the node replaces by the answer once the
 // query has returned it. Any other use of the placeholder throws, so that no query can mistake it for data.
-import { refuseInput } from '../base/errors.ts'
+import { refuseInput } from '../base/errors/errors.ts'
 import { isPlainFunction } from './define.ts'
 import type { MachineFunction } from './definition.ts'
 

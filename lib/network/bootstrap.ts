@@ -18,7 +18,7 @@
 // that membership, so that they can finish too, and refuses all other nodes.
 import { createHash } from 'node:crypto'
 import type { Cancel, Done } from '../base/env.ts'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { writeMembership } from '../protocol/membership.ts'
 import {
   type BootstrapStatus,

@@ -3,7 +3,7 @@
 import { declareAccounts } from '../base/accounts.ts'
 import { assert } from '../base/assert.ts'
 import { type Cancel, type Done, type Env, failCallback } from '../base/env.ts'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { soon } from '../base/follow-ups.ts'
 import { type Guard, unguarded } from '../base/process/guard.ts'
 import type { Closed, Link, LinkHandler, Listener, Net } from './net.ts'

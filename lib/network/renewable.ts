@@ -1,6 +1,6 @@
 // Lets a client use secrets and certificates whose files are replaced while it runs.
 import { statSync } from 'node:fs'
-import { errorText } from '../base/usage-error.ts'
+import { errorText } from '../base/errors/usage-error.ts'
 
 /**
  * Calls `read` now, and again at each call of the returned function. Only the first call may throw. A later fault is

@@ -1,8 +1,8 @@
 // Reads the files with secrets, for nodes and clients alike: peer secrets, backup keys, tokens and passwords.
 import { readFileSync, statfsSync, statSync } from 'node:fs'
-import { checkPassword } from '../base/pasted-value.ts'
-import { textOf } from '../base/text.ts'
-import { errorText, systemErrorCode, UsageError } from '../base/usage-error.ts'
+import { errorText, systemErrorCode, UsageError } from '../base/errors/usage-error.ts'
+import { checkPassword } from '../base/text/pasted-value.ts'
+import { textOf } from '../base/text/text.ts'
 import { secretBytesMax, secretOf, withoutFinalLineBreak } from './secret-value.ts'
 
 /** `TMPFS_MAGIC` of Linux. */

@@ -1,6 +1,6 @@
 // Secrets as text or bytes, wherever they come from. No message repeats them.
-import type { TextPart } from '../base/option-text.ts'
-import { usageError } from '../base/usage-error.ts'
+import type { TextPart } from '../base/errors/option-text.ts'
+import { usageError } from '../base/errors/usage-error.ts'
 
 const secretBytesMin = 16
 export const secretBytesMax = 4_096

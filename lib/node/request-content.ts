@@ -3,7 +3,7 @@
 // Only a state machine knows the format of its commands, queries and answers. So those observers never get the bytes of
 // a request. They get this description, from a machine that offers one. A defined machine offers only the names of
 // its calls, and a deterministic machine offers nothing.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import type { CommandResult } from '../protocol/command-result.ts'
 
 /** One command as the audit log reports it. */

@@ -1,7 +1,7 @@
 // Refuses to open a state with a machine of another kind, which would not see it.
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { applicationMarkName } from '../state/application/state-file.ts'
 
 /** @throws StrettoError if the directory has this file, of a machine of the other kind */

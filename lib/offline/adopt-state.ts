@@ -1,6 +1,6 @@
 // Converts the state of an old cluster for a new one: the new members, and in the key-value store a
 // far higher revision.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { writeMembership } from '../protocol/membership.ts'
 import type { LogId, Membership } from '../raft/types.ts'

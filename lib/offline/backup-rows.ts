@@ -1,5 +1,5 @@
 // Reads the stored rows of a defined machine from the snapshot in a backup, without restoring it.
-import { refuseInput, StrettoError } from '../base/errors.ts'
+import { refuseInput, StrettoError } from '../base/errors/errors.ts'
 import { crcBytes, entryKeyText, rowKind } from '../storage/rows/row-format.ts'
 import { StreamReader } from '../storage/rows/snapshot-stream.ts'
 import { machineKindOf } from './state-directory.ts'

@@ -1,6 +1,7 @@
 // Executes the records of a log on a key-value state, as a node does.
+
+import { UsageError } from '../base/errors/usage-error.ts'
 import { toPromise } from '../base/process/to-promise.ts'
-import { UsageError } from '../base/usage-error.ts'
 import type { LogId } from '../raft/types.ts'
 import { KvMachine, kvDefaults } from '../state/kv/kv-machine.ts'
 import { ReplicatedMachine } from '../state/replicated-machine.ts'

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import type { CommandOwner } from '../protocol/record.ts'
 import type { NodeId } from '../raft/types.ts'

@@ -1,7 +1,7 @@
 // Writes the intact part of a log to a new database, and rescues a log whose database LevelDB cannot open.
 import { truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isError } from '../base/errors.ts'
+import { isError } from '../base/errors/errors.ts'
 import { exists } from '../base/process/absent-files.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { type Block, lastIndexOf } from '../raft/types.ts'

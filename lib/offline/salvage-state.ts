@@ -3,7 +3,7 @@
 // It changes the state, so run it only on a copy. A corrupt block of newer rows hides older ones over a wide range of
 // keys. A lookup still finds most of them, because the table's Bloom filter shows that it holds no newer row.
 import { join } from 'node:path'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { exists } from '../base/process/absent-files.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { hiddenPrefix } from '../state/kv/indexes/hidden-keys.ts'

@@ -2,7 +2,7 @@
 // be copied, but executes no commands.
 import { join } from 'node:path'
 import type { Env } from '../base/env.ts'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import type { MachineMark } from '../base/machine-mark.ts'
 import { realEnv } from '../base/process/real-env.ts'
 import { toPromise } from '../base/process/to-promise.ts'

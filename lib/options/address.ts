@@ -1,6 +1,6 @@
 // Parses and formats `host:port` and `[::1]:7001`, and recognizes loopback and wildcard hosts.
 import { isIP, isIPv4, isIPv6 } from 'node:net'
-import { UsageError } from '../base/usage-error.ts'
+import { UsageError } from '../base/errors/usage-error.ts'
 
 export interface Address {
   /** A name, or an IP address without brackets. */

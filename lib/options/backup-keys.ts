@@ -1,8 +1,8 @@
 // The keys of encrypted backups: a list in a value or in a file. No message repeats any part of it.
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { optionNamed, type TextPart } from '../base/option-text.ts'
-import { usageError } from '../base/usage-error.ts'
+import { optionNamed, type TextPart } from '../base/errors/option-text.ts'
+import { usageError } from '../base/errors/usage-error.ts'
 import { readSmallFile, withoutEncoding } from '../network/secret-file.ts'
 
 /** The first key is written with. Null stands for no encryption. */

@@ -1,8 +1,8 @@
 // Reads the URL of a continuous backup and the AWS variables. A typo in them would name a different, empty location, so
 // they are checked like paths. No error quotes a value that may contain a secret.
 import { fileURLToPath } from 'node:url'
-import { checkWord } from '../base/pasted-value.ts'
-import { UsageError } from '../base/usage-error.ts'
+import { UsageError } from '../base/errors/usage-error.ts'
+import { checkWord } from '../base/text/pasted-value.ts'
 import { checkPathText, readPath } from './paths.ts'
 
 export type Variables = Readonly<Record<string, string | undefined>>

@@ -1,5 +1,5 @@
 // Validates the options that make a node part of its cluster: id, address, --cluster, --join, --priority and --zone.
-import { UsageError, usageError } from '../base/usage-error.ts'
+import { UsageError, usageError } from '../base/errors/usage-error.ts'
 import { defaultPriority } from '../node/health/leadership-transfer.ts'
 import { nodeIdPattern } from '../protocol/membership.ts'
 import { priorityMax, zonePattern } from '../protocol/peer.ts'

@@ -1,8 +1,8 @@
 // Reads the config file of a node: options in YAML or JSON, each with its value as on the command line.
 import { readFileSync } from 'node:fs'
 import type { Document } from 'yaml'
-import { textOf } from '../base/text.ts'
-import { errorText, UsageError } from '../base/usage-error.ts'
+import { errorText, UsageError } from '../base/errors/usage-error.ts'
+import { textOf } from '../base/text/text.ts'
 import { closestName } from './closest-name.ts'
 import { currentName } from './former-names.ts'
 import { serverOptionTexts } from './option-texts.ts'

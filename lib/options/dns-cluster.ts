@@ -1,5 +1,5 @@
 // Reads `--cluster dns:NAME`, with which the members are found by DNS, so that all nodes can have the same options.
-import { usageError } from '../base/usage-error.ts'
+import { usageError } from '../base/errors/usage-error.ts'
 import { parseAddress } from './address.ts'
 import { parseOption } from './option-value.ts'
 

@@ -1,7 +1,7 @@
 // Options in environment variables: `data-dir` as STRETTO_DATA_DIR, and hints for misspelt names.
 
-import { formatText } from '../base/pasted-value.ts'
-import { UsageError } from '../base/usage-error.ts'
+import { UsageError } from '../base/errors/usage-error.ts'
+import { formatText } from '../base/text/pasted-value.ts'
 import { closestName } from './closest-name.ts'
 import { currentName } from './former-names.ts'
 

@@ -2,8 +2,8 @@
 //
 // A former name works wherever the current one does, without a warning. Help and messages use only the current names,
 // and so does all code that runs after `replaceFormerNames`.
-import { optionNamed } from '../base/option-text.ts'
-import { usageError } from '../base/usage-error.ts'
+import { optionNamed } from '../base/errors/option-text.ts'
+import { usageError } from '../base/errors/usage-error.ts'
 import { serverOptionTexts } from './option-texts.ts'
 import { readSwitch } from './option-value.ts'
 

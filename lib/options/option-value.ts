@@ -1,7 +1,7 @@
 // Parses the kinds of values that several options share, with errors that name the option.
-import type { TextPart } from '../base/option-text.ts'
-import { optionNamed } from '../base/option-text.ts'
-import { UsageError, usageError } from '../base/usage-error.ts'
+import type { TextPart } from '../base/errors/option-text.ts'
+import { optionNamed } from '../base/errors/option-text.ts'
+import { UsageError, usageError } from '../base/errors/usage-error.ts'
 
 /** @throws UsageError with the name of the option in front of the parser's message */
 export function parseOption<Value>(name: string, text: string, parse: (text: string) => Value): Value {

@@ -3,9 +3,9 @@
 
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { TextPart } from '../base/option-text.ts'
-import { checkVisible, checkWord } from '../base/pasted-value.ts'
-import { usageError } from '../base/usage-error.ts'
+import type { TextPart } from '../base/errors/option-text.ts'
+import { usageError } from '../base/errors/usage-error.ts'
+import { checkVisible, checkWord } from '../base/text/pasted-value.ts'
 import { looksLikeSecret, misplacedSecretText } from '../network/secret-file.ts'
 import { isPem } from '../network/tls/pem.ts'
 

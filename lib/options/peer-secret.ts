@@ -4,9 +4,9 @@
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { optionNamed, type TextPart } from '../base/option-text.ts'
-import { checkEncoding, checkPassword } from '../base/pasted-value.ts'
-import { systemErrorCode, usageError } from '../base/usage-error.ts'
+import { optionNamed, type TextPart } from '../base/errors/option-text.ts'
+import { systemErrorCode, usageError } from '../base/errors/usage-error.ts'
+import { checkEncoding, checkPassword } from '../base/text/pasted-value.ts'
 import { readPeerSecret, readSmallFile, withoutEncoding } from '../network/secret-file.ts'
 import { secretOf } from '../network/secret-value.ts'
 

@@ -1,8 +1,8 @@
 // Explains startup errors that different options or permissions would fix. A message names only what the system has
 // reported: the failed call shows whether the address or the data directory is at fault.
-import { StrettoError } from '../base/errors.ts'
-import { type OptionText, optionError, optionText } from '../base/option-text.ts'
-import { errorText, systemErrorCode, UsageError } from '../base/usage-error.ts'
+import { StrettoError } from '../base/errors/errors.ts'
+import { type OptionText, optionError, optionText } from '../base/errors/option-text.ts'
+import { errorText, systemErrorCode, UsageError } from '../base/errors/usage-error.ts'
 import { formatAddress } from './address.ts'
 import type { ServerOptions } from './options.ts'
 

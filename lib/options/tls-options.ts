@@ -1,9 +1,9 @@
 // The options `--tls-cert`, `--tls-key` and `--tls-ca` of a node: all three turn TLS on.
 
 import { resolve } from 'node:path'
-import { StrettoError } from '../base/errors.ts'
-import { optionNamed, optionText } from '../base/option-text.ts'
-import { UsageError, usageError } from '../base/usage-error.ts'
+import { StrettoError } from '../base/errors/errors.ts'
+import { optionNamed, optionText } from '../base/errors/option-text.ts'
+import { UsageError, usageError } from '../base/errors/usage-error.ts'
 import { readTlsFiles, type TlsCredentials } from '../network/tls/credentials.ts'
 import type { TlsFiles } from '../network/tls/files.ts'
 import { isPem } from '../network/tls/pem.ts'

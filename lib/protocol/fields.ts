@@ -1,6 +1,6 @@
 // Reads the fields of a positional array in order and refuses the first invalid one.
 import { integerMax, isBytes } from '../base/bytes.ts'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import type { LogId, MemberKey } from '../raft/types.ts'
 import { type MsgpackValue, unpack } from './msgpack.ts'
 

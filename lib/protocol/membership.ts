@@ -1,7 +1,7 @@
 // Encodes a membership: the body of a membership record, a part of the base record, and the input of the cluster id
 // hash.
 
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { type Member, type MemberKey, type Membership, memberKey } from '../raft/types.ts'
 import { type MsgpackValue, pack, unpack } from './msgpack.ts'
 import { isCount } from './msgpack-value.ts'

@@ -1,7 +1,7 @@
 // Encodes and decodes msgpack without a package, with the same bytes and errors as `msgpack.ts`. It has a tenth of the
 // code, but is slower. Browsers use it for everything, and Node for texts that begin with a byte order mark.
 import { isBytes } from '../base/bytes.ts'
-import { refuseInput } from '../base/errors.ts'
+import { refuseInput } from '../base/errors/errors.ts'
 import { type MsgpackValue, msgpackDepthMax } from './msgpack-value.ts'
 
 export { type MsgpackValue, msgpackDepthMax } from './msgpack-value.ts'

@@ -2,7 +2,7 @@
 // decoding, so no property name ever comes from outside.
 import { Packr, RESERVE_START_SPACE } from 'msgpackr'
 import { copyPooled } from '../base/bytes.ts'
-import { refuseInput } from '../base/errors.ts'
+import { refuseInput } from '../base/errors/errors.ts'
 import { unpack as unpackWithoutPackage } from './msgpack-portable.ts'
 import { type MsgpackValue, msgpackDepthMax } from './msgpack-value.ts'
 

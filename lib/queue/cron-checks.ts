@@ -1,7 +1,7 @@
 // Finds the cron expressions and time zones that are invalid, or that may not mean what their author has meant.
 
-import { refuseInput } from '../base/errors.ts'
-import { quote } from '../base/message-text.ts'
+import { refuseInput } from '../base/errors/errors.ts'
+import { quote } from '../base/errors/message-text.ts'
 import { warn } from '../base/process/warn.ts'
 import type { JobHeader } from './format/job-record.ts'
 

@@ -1,7 +1,9 @@
 // The public interface of one group of a queue, with which an operator looks at its backlog and changes it.
-import { refuseInput } from '../base/errors.ts'
+
+import { rejectUnknownOptions } from '../base/arguments.ts'
+import { refuseInput } from '../base/errors/errors.ts'
 import { checkArgumentsOf } from '../client/mistakes/ignored-arguments.ts'
-import { type CallOptions, knownOptions, rejectUnknownOptions } from '../client/options.ts'
+import { type CallOptions, knownOptions } from '../client/options.ts'
 import type { GroupSettings, JobState } from './format/job-record.ts'
 import { type JobGroupLimits, type JobPageOptions, parseGroupLimits } from './queue-options.ts'
 import { removeJobs, retryDeadJobs } from './store/backlog-changes.ts'

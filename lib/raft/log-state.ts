@@ -10,7 +10,7 @@
 // index that it makes durable, and a truncation lowers that index. Otherwise its completion would count for the records
 // that replaced the truncated ones, and the node would acknowledge data that is not on its disk.
 import { AssertionError, assert } from '../base/assert.ts'
-import { partitionPoint } from '../base/binary-search.ts'
+import { partitionPoint } from '../base/structures/binary-search.ts'
 import type { Persist } from './interface.ts'
 import type { Block, HardState, Index, LogId, Term } from './types.ts'
 import { lastIndexOf } from './types.ts'

@@ -1,7 +1,7 @@
 // Writes lines, such as those of a log, without ever blocking, even on an unread pipe or a terminal paused by Ctrl-S.
 import { closeSync, constants, openSync, write, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
-import { systemErrorCode } from '../base/usage-error.ts'
+import { systemErrorCode } from '../base/errors/usage-error.ts'
 
 /** Text that waits for a slow reader; further lines are lost. */
 const waitingCharactersMax = 1_048_576

@@ -1,8 +1,8 @@
 // The node's log: JSON lines into a file or a pipe, readable lines on a terminal.
 import { openSync } from 'node:fs'
 import { type Logger, pino } from 'pino'
-import { formatLogText } from '../base/log-text.ts'
-import { formatText } from '../base/pasted-value.ts'
+import { formatLogText } from '../base/text/log-text.ts'
+import { formatText } from '../base/text/pasted-value.ts'
 import type { LogLevel } from '../options/options.ts'
 import { LineWriter } from './line-writer.ts'
 

@@ -7,7 +7,7 @@
 //
 // A restored cluster uses the numbers of lost events again. It cannot skip them, because they are part of the hash. So
 // a subscriber names the cluster to which its number belongs, and continues only if the restore has kept that event.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { type MsgpackValue, pack, unpack } from '../protocol/msgpack.ts'
 import type { WatchRecipient } from '../protocol/watch.ts'
 import { hashOfEvent } from './state-hash.ts'

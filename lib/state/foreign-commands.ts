@@ -1,5 +1,5 @@
 // Rejects a log of another kind of state machine. Otherwise every command would be refused, leaving an empty state.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import { type CommandOwner, ownerOfCommands } from '../protocol/record.ts'
 
 const ownerNames = { application: "an application's own state machine", 'key-value': 'the key-value store' }

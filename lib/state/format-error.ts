@@ -1,6 +1,6 @@
 // The errors for data in the format of a later release: the data is not corrupt, the program is too old for it.
 import { readU16 } from '../base/bytes.ts'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 
 /** Format numbers increase by one: a higher number than this is not a format. */
 const formatMax = 255

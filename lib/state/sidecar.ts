@@ -28,7 +28,7 @@
 //           0xfffe for one too large to store · u64 revision of the first · the answer.
 
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../base/bytes.ts'
-import type { StrettoError } from '../base/errors.ts'
+import type { StrettoError } from '../base/errors/errors.ts'
 import { keptAnswerBytesMax } from '../protocol/command-result.ts'
 import { sessionIdBytes } from '../protocol/record.ts'
 import type { Index, LogId } from '../raft/types.ts'

@@ -4,7 +4,7 @@
 // answers, session decisions, and data of the machine itself (`Outcomes.digest`). Each record adds one number to the
 // running hash, so the order of adding, the blocks and the times of flushes do not matter. On correct replicas the hash
 // depends on the log alone. Once two replicas differ, all their later hashes differ too.
-import { numberOfCode } from '../base/errors.ts'
+import { numberOfCode } from '../base/errors/errors.ts'
 import type { RecordResult } from '../protocol/command-result.ts'
 import type { Index, MemberKey } from '../raft/types.ts'
 import { compareHashes, type HashRecord, type StateHashComparison, type StateHashVote } from './divergence.ts'

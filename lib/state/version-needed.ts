@@ -1,5 +1,5 @@
 // The refusal of a command that needs a higher machine version than the active one.
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 
 /** What `StateMachine.check` returns for such a command. The client sends it again, unless the node says otherwise. */
 export class VersionNeeded extends StrettoError {

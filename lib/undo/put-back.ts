@@ -3,11 +3,11 @@
 // A key returns only if it is absent, the named change has deleted it, and nothing has created it since. An earlier run
 // has created it, so a second one changes nothing, whatever the application has done with the key in between.
 import type { EarlierEntry, ReadEarlierEntries } from '../backup/restore/past-entries.ts'
-import { StrettoError } from '../base/errors.ts'
+import { StrettoError } from '../base/errors/errors.ts'
 import type { Client, Entry } from '../client/client.ts'
-import { endOfPrefix } from '../client/encoding.ts'
 import { putValue } from '../client/put-value.ts'
-import { reservedRangeOf } from '../client/reserved-keys.ts'
+import { endOfPrefix } from '../client/values/encoding.ts'
+import { reservedRangeOf } from '../client/values/reserved-keys.ts'
 import { type ReplayedChange, replayChanges } from '../client/watch/key-changes.ts'
 import { WriteSeries } from '../client/write/write-series.ts'
 import { batchesOf } from '../import/batches.ts'

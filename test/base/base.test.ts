@@ -16,7 +16,7 @@ import {
   writeU32,
   writeU64
 } from '../../lib/base/bytes.ts'
-import { codeOfNumber, errorCodes, numberOfCode, StrettoError } from '../../lib/base/errors.ts'
+import { codeOfNumber, errorCodes, numberOfCode, StrettoError } from '../../lib/base/errors/errors.ts'
 import { Random } from '../../lib/base/random.ts'
 
 t.test('integers are read and written like DataView does, at every width and offset', async t => {

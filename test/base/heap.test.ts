@@ -1,7 +1,7 @@
 // The heap, compared with a sorted list.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { Heap } from '../../lib/base/heap.ts'
+import { Heap } from '../../lib/base/structures/heap.ts'
 
 t.test('a heap returns the first of its items, also after some were removed', async t => {
   const step = fc.oneof(

@@ -1,6 +1,6 @@
 // JSON that people write: a repeated name is refused, and the error of any other slip names the cause.
 import { t } from 'tap'
-import { parseJson } from '../../lib/base/json.ts'
+import { parseJson } from '../../lib/base/text/json.ts'
 
 t.test('an error names what JSON does not have, and its line', async t => {
   const cases = {

@@ -1,7 +1,7 @@
 // The queue, compared with an array.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { Queue } from '../../lib/base/queue.ts'
+import { Queue } from '../../lib/base/structures/queue.ts'
 
 t.test('a queue returns its items in their order', async () => {
   const step = fc.oneof(

@@ -1,7 +1,7 @@
 // A sharded map has the entries of a `Map`.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { ShardedMap } from '../../lib/base/sharded-map.ts'
+import { ShardedMap } from '../../lib/base/structures/sharded-map.ts'
 
 t.test('it has the entries of a map, whatever is set and deleted', async t => {
   const key = fc.oneof(fc.string({ maxLength: 2 }), fc.string({ minLength: 20, maxLength: 40 }))

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { t } from 'tap'
 import { allocPooled, copyPooled, pooledBytesMax } from '../../lib/base/bytes.ts'
-import { encodeText } from '../../lib/client/encoding.ts'
+import { encodeText } from '../../lib/client/values/encoding.ts'
 
 t.test('small byte arrays never overlap', async t => {
   const making = fc.oneof(

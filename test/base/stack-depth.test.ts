@@ -1,7 +1,7 @@
 // Refused inputs and warnings have the application's frame in their stack, however deep the check is.
 import { mock } from 'node:test'
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { warn } from '../../lib/base/process/warn.ts'
 
 const below = (frames: number, act: () => unknown): unknown => (frames === 0 ? act() : below(frames - 1, act))

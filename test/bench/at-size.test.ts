@@ -6,7 +6,7 @@ import { atSizeWorkload } from '../../bench/workloads/at-size/at-size.ts'
 import { measureQuery } from '../../bench/workloads/at-size/measure.ts'
 import { postgresOrdersStarter } from '../../bench/workloads/at-size/postgres.ts'
 import type { OrderStore } from '../../bench/workloads/at-size/store.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 
 function installedPeers(): string[] {

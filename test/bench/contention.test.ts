@@ -6,7 +6,7 @@ import { findFault } from '../../bench/workloads/contention/audit.ts'
 import { type CallName, caseNames } from '../../bench/workloads/contention/calls.ts'
 import { figuresOfTallies } from '../../bench/workloads/contention/contention.ts'
 import { startTally } from '../../bench/workloads/contention/tally.ts'
-import { type Fate, StrettoError } from '../../lib/base/errors.ts'
+import { type Fate, StrettoError } from '../../lib/base/errors/errors.ts'
 
 type Run = (tx: Transaction) => Promise<void>
 /** Decides when and how often the function of a call runs. `apply` runs it on the data, without any isolation. */

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { t } from 'tap'
 import { readMoment } from '../../bin/support/options/moment.ts'
-import { UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
 
 const zoneBefore = process.env['TZ']
 t.before(() => {

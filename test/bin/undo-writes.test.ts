@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { t } from 'tap'
 import { op } from '../../lib/client/client.ts'
-import { tupleKey } from '../../lib/client/tuple-key.ts'
+import { tupleKey } from '../../lib/client/values/tuple-key.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
-import { errorCodes, StrettoError } from '../../lib/base/errors.ts'
+import { errorCodes, StrettoError } from '../../lib/base/errors/errors.ts'
 import { visiblePathsUnder } from '../helpers/portable-paths.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))

@@ -1,6 +1,6 @@
 // Invalid arguments for `db.auth` and `db.cluster`: each call rejects with one error and sends nothing.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import type { Client } from '../../lib/client/client.ts'
 import { ClientHarness } from '../helpers/client/client-harness.ts'
 

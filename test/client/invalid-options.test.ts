@@ -1,6 +1,6 @@
 // Arguments and options of a wrong type, as in untyped programs: they are refused with the reason, and nothing is sent.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Client, cmp, op } from '../../lib/client/client.ts'
 import { ClientHarness } from '../helpers/client/client-harness.ts'
 

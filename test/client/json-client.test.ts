@@ -1,6 +1,6 @@
 // The calls of a machine with JSON values: how its events end.
 import { t } from 'tap'
-import { jsonClient } from '../../lib/client/json-client.ts'
+import { jsonClient } from '../../lib/client/machine/json-client.ts'
 import { MachineClient } from '../../lib/client/machine-client.ts'
 import { clientFrameKind } from '../../lib/protocol/client.ts'
 import { readWatchFrame, writeProgress } from '../../lib/protocol/watch.ts'

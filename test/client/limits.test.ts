@@ -3,9 +3,9 @@
 import { t } from 'tap'
 import { readU32 } from '../../lib/base/bytes.ts'
 import { type Client, cmp, op, type Range } from '../../lib/client/client.ts'
-import { boundAfter } from '../../lib/client/encoding.ts'
 import { checkTxnLimits } from '../../lib/client/txn/encode-txn.ts'
 import type { Op } from '../../lib/client/txn/operations.ts'
+import { boundAfter } from '../../lib/client/values/encoding.ts'
 import { clientFrameKind, writeErrorReply } from '../../lib/protocol/client.ts'
 import {
   packCommand,

@@ -1,9 +1,9 @@
 // Namespaces: the same interface under a prefix that their users do not see.
 import fc from 'fast-check'
 import t from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
-import { Namespace, utf8 } from '../../lib/client/encoding.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import type { Store } from '../../lib/client/store.ts'
+import { Namespace, utf8 } from '../../lib/client/values/encoding.ts'
 import { ClientHarness } from '../helpers/client/client-harness.ts'
 
 async function keysOf(rig: ClientHarness, store: Store, options = {}): Promise<string[]> {

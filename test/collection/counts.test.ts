@@ -1,7 +1,7 @@
 // Counts of a collection, which the node computes, and the limit of a count in a transaction.
 import fc from 'fast-check'
 import t from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { collectionTest } from '../helpers/sim/sim-collections.ts'
 

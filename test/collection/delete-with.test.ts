@@ -1,6 +1,6 @@
 // `deleteWith` at its limits, with bad input, and beside a second writer at chosen moments.
 import t from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import type { Client } from '../../lib/client/kv-client.ts'
 import {
   createCollection,

@@ -1,6 +1,6 @@
 // A deletion in steps makes progress whenever one dependant fits its timeout. In virtual time.
 import { t } from 'tap'
-import type { StrettoError } from '../../lib/base/errors.ts'
+import type { StrettoError } from '../../lib/base/errors/errors.ts'
 import {
   createCollection,
   type DeleteWithOptions,

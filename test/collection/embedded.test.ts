@@ -3,7 +3,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import t from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
-import type { CallTrace } from '../../lib/client/call-tracing.ts'
+import type { CallTrace } from '../../lib/client/nodejs/call-tracing.ts'
 import * as library from '../../lib/collection/collection.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import type { StoreSession } from '../../lib/embedded/store-session.ts'

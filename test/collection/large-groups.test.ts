@@ -1,6 +1,6 @@
 // Groups with `by` stay within their limits of memory, and pause between short steps.
 import t from 'tap'
-import { Heap } from '../../lib/base/heap.ts'
+import { Heap } from '../../lib/base/structures/heap.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { MemoryPermits } from '../../lib/state/kv/queries/memory-permits.ts'
 import { RevisionReader, type Steps } from '../../lib/state/kv/queries/revision-reader.ts'

@@ -2,7 +2,7 @@
 
 import { getEventListeners } from 'node:events'
 import t from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { redeclareAfterMs } from '../../lib/protocol/kv/indexes/commands.ts'
 import type { SimCollections } from '../helpers/sim/sim-collections.ts'

@@ -3,7 +3,7 @@
 // Each record names the *identity* of its parent, which no later owner of the key has. So a record that a new owner
 // inherits counts as an orphan too.
 import assert from 'node:assert/strict'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Random } from '../../lib/base/random.ts'
 import type { Client } from '../../lib/client/kv-client.ts'
 import type { Entry } from '../../lib/client/results.ts'

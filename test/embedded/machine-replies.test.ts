@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
-import { asStrettoError, StrettoError } from '../../lib/base/errors.ts'
+import { asStrettoError, StrettoError } from '../../lib/base/errors/errors.ts'
 import type { ApplicationMachine } from '../../lib/embedded/application-machine.ts'
 import { jsonClient, jsonMachine, startNode } from '../../lib/embedded/embed.ts'
 import { machineBugWarning } from '../../lib/embedded/machine-bug-warning.ts'

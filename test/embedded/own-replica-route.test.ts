@@ -1,6 +1,6 @@
 // Which node gets the reads of a client with an own replica, in virtual time.
 import { t } from 'tap'
-import type { ErrorCode } from '../../lib/base/errors.ts'
+import type { ErrorCode } from '../../lib/base/errors/errors.ts'
 import { Client } from '../../lib/client/kv-client.ts'
 import { withOwnReplica } from '../../lib/embedded/own-replica.ts'
 import { clientFrameKind, readQueryFrame, writeErrorReply } from '../../lib/protocol/client.ts'

@@ -1,6 +1,6 @@
 // Renewals of leases on one stream, with a store whose answers the test gives.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import type { NodeView } from '../../lib/etcd/node-view.ts'
 import { leaseService } from '../../lib/etcd/services/lease-service.ts'
 import { FrameReader } from '../../lib/etcd/wire/grpc-frames.ts'

@@ -1,6 +1,6 @@
 // The protobuf codec: bytes as the specification gives them, and messages that survive a round trip.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { putRequest, txnRequest, watchRequest } from '../../lib/etcd/wire/messages.ts'
 import { bool, id, int, list, ProtobufMessage, text } from '../../lib/etcd/wire/protobuf.ts'
 

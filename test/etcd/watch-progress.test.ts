@@ -1,7 +1,7 @@
 // Several watches on one stream, with a store whose events and errors the test gives: requested progress, long
 // responses, lost stores, and the notifications that let a quiet watch resume at another node.
 import { t } from 'tap'
-import { type ErrorCode, StrettoError } from '../../lib/base/errors.ts'
+import { type ErrorCode, StrettoError } from '../../lib/base/errors/errors.ts'
 import type { Batch } from '../../lib/client/watch/watch-options.ts'
 import type { Converse } from '../../lib/etcd/endpoint.ts'
 import { knownError } from '../../lib/etcd/errors.ts'

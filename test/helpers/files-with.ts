@@ -1,7 +1,7 @@
 // Searches the bytes of all files below a directory.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { systemErrorCode } from '../../lib/base/usage-error.ts'
+import { systemErrorCode } from '../../lib/base/errors/usage-error.ts'
 import { pathsUnder } from './portable-paths.ts'
 
 /**

@@ -1,6 +1,6 @@
 // Comparison of states by hash records: when a leader proposes them, and what happens after a difference.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { StateHashExchange } from '../../lib/node/apply/state-hash-exchange.ts'
 import { Counters } from '../../lib/node/counters.ts'
 import type { LogId, Role } from '../../lib/raft/types.ts'

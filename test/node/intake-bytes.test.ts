@@ -2,7 +2,7 @@
 // in the end.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Counters } from '../../lib/node/counters.ts'
 import { Proposer } from '../../lib/node/requests/proposer.ts'
 import type { WriteResult } from '../../lib/node/write-result.ts'

@@ -1,6 +1,6 @@
 // The node: the order of a turn, deadlines, reads, role changes, and stopping.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { logOrigin } from '../../lib/raft/types.ts'
 import { proposalOf } from '../helpers/machine/counting-machine.ts'
 import { proposal } from '../helpers/node/fake-node-parts.ts'

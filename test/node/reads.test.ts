@@ -1,7 +1,7 @@
 // Waiting reads: one read index for all of a turn, then the applied state, then their own condition.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { PendingReads, type WaitingRead } from '../../lib/node/requests/reads.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 300)

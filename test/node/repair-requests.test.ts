@@ -1,7 +1,7 @@
 // A member that repairs its state asks only members that know the request, one after the other, until enough agree.
 import { t } from 'tap'
 import type { Done } from '../../lib/base/env.ts'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { RepairRequests } from '../../lib/node/replication/repair-requests.ts'
 import type { MemberKey } from '../../lib/raft/types.ts'
 import type { ReplicatedMachine } from '../../lib/state/replicated-machine.ts'

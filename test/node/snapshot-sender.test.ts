@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { t } from 'tap'
 import { writeU64 } from '../../lib/base/bytes.ts'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { LogCompaction } from '../../lib/node/apply/log-compaction.ts'
 import { Counters } from '../../lib/node/counters.ts'
 import { NodeRun } from '../../lib/node/node-run.ts'

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { readU64 } from '../../lib/base/bytes.ts'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Counters } from '../../lib/node/counters.ts'
 import { NodeRun } from '../../lib/node/node-run.ts'
 import {

@@ -1,7 +1,7 @@
 // Which corruption of the state is repaired in place, how often, and when the whole state is replaced.
 import { t } from 'tap'
 import type { Done } from '../../lib/base/env.ts'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Counters } from '../../lib/node/counters.ts'
 import { nodeLimits } from '../../lib/node/limits.ts'
 import { NodeRun } from '../../lib/node/node-run.ts'

@@ -1,7 +1,7 @@
 // The encoding of membership requests and their results: round trips, arbitrary bytes and malformed requests.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import * as admin from '../../lib/protocol/admin.ts'
 import { clientFrameKind, framesOf } from '../../lib/protocol/client.ts'
 import { type MsgpackValue, pack } from '../../lib/protocol/msgpack.ts'

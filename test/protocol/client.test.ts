@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import fc from 'fast-check'
 import { t } from 'tap'
-import { errorCodes, StrettoError } from '../../lib/base/errors.ts'
+import { errorCodes, StrettoError } from '../../lib/base/errors/errors.ts'
 import * as client from '../../lib/protocol/client.ts'
 import * as commands from '../../lib/protocol/kv/commands.ts'
 import { keyBytesMax, valueBytesMax } from '../../lib/protocol/kv/fields.ts'

@@ -1,7 +1,7 @@
 // The fast decoder for the page of a scan, compared with the general one.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { packEntry, readEntry, type StoredEntry } from '../../lib/protocol/kv/queries.ts'
 import { readPageContent } from '../../lib/protocol/kv/read-page.ts'
 import { type MsgpackValue, pack, unpack } from '../../lib/protocol/msgpack.ts'

@@ -1,6 +1,6 @@
 // What a visit makes of the ticket of a group, also if the group changes between its read and its commit.
 import t, { type Test } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { orderOf, parseWaiting, sectionOf } from '../../lib/queue/format/queue-keys.ts'
 import type { JobGroupLimits } from '../../lib/queue/queue-options.ts'
 import { readGroups } from '../../lib/queue/worker/group-state.ts'

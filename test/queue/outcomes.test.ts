@@ -1,7 +1,7 @@
 // The end of a job waits for the cluster instead of repeating its handler, and ids agree with results.
 
 import t from 'tap'
-import { hasCode } from '../../lib/base/errors.ts'
+import { hasCode } from '../../lib/base/errors/errors.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { never, noJobs, SimQueue } from '../helpers/sim/sim-queues.ts'
 

@@ -1,6 +1,6 @@
 // `add` with `replace`: the last call wins, in every state of the earlier job. In virtual time.
 import t from 'tap'
-import { decodeText } from '../../lib/client/encoding.ts'
+import { decodeText } from '../../lib/client/values/encoding.ts'
 import { replacementKey } from '../../lib/queue/format/queue-keys.ts'
 import type { ActiveJob, AddOptions, WorkerOptions } from '../../lib/queue/queue.ts'
 import { JobTable } from '../../lib/queue/store/job-table.ts'

@@ -1,6 +1,6 @@
 // A long read holds back no other read of its client, and the node ends it when its caller has left.
 import t from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { indexQueryOp, readIndexQuery } from '../../lib/protocol/kv/indexes/query.ts'
 import { queryOp } from '../../lib/protocol/kv/queries.ts'

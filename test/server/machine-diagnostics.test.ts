@@ -1,8 +1,8 @@
 // The audit log, the slow log and traces name the calls of a defined machine, and show none of their data.
 import { tracingChannel } from 'node:diagnostics_channel'
 import { type Test, t } from 'tap'
-import type { CallTrace } from '../../lib/client/call-tracing.ts'
-import { connectMachineInNode } from '../../lib/client/node-connect.ts'
+import type { CallTrace } from '../../lib/client/nodejs/call-tracing.ts'
+import { connectMachineInNode } from '../../lib/client/nodejs/node-connect.ts'
 import { startNode } from '../../lib/embedded/embed.ts'
 import { cancelTasks, dropMachineIndex, inspectMachine } from '../../lib/machine/administration.ts'
 import { callKind, packCall } from '../../lib/machine/calls.ts'

@@ -2,7 +2,7 @@
 
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { unknownTime } from '../../lib/base/remote-clock.ts'
 import { startNode } from '../../lib/embedded/embed.ts'
 import { cancelTasks, inspectMachine, type StateName } from '../../lib/machine/administration.ts'

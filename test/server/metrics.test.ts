@@ -1,7 +1,7 @@
 // Histograms of /metrics: what they count, their text, and that a request costs no memory.
 import { t } from 'tap'
 import { concatBytes } from '../../lib/base/bytes.ts'
-import { type ErrorCode, numberOfCode } from '../../lib/base/errors.ts'
+import { type ErrorCode, numberOfCode } from '../../lib/base/errors/errors.ts'
 import { LatencyHistogram } from '../../lib/base/latency-histogram.ts'
 import { encodeWriteResult, outcomeOf } from '../../lib/node/run/write-outcome.ts'
 import { refusedWrite, type WriteResult } from '../../lib/node/write-result.ts'

@@ -1,7 +1,7 @@
 // Whatever a request holds at a node is free again when it has ended: every kind of request, with every kind of end.
 // A leak shows as a node that takes fewer requests than a new one.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { clientFrameKind, type QueryFrame, writeControlFrame } from '../../lib/protocol/client.ts'
 import { proposal } from '../helpers/node/fake-node-parts.ts'
 import { Harness, nothing, question } from './client-service-harness.ts'

@@ -1,6 +1,6 @@
 // The slow log: content of a line, privacy of keys, and rate limit.
 import { t } from 'tap'
-import { numberOfCode } from '../../lib/base/errors.ts'
+import { numberOfCode } from '../../lib/base/errors/errors.ts'
 import { commandOp, packCommand } from '../../lib/protocol/kv/commands.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
 import { ClientIdentity, type ClientRequest, readRequest } from '../../lib/server/clients/client-request.ts'

@@ -1,6 +1,6 @@
 // The traffic of the last hour that a node keeps for its console.
 import { t } from 'tap'
-import { numberOfCode } from '../../lib/base/errors.ts'
+import { numberOfCode } from '../../lib/base/errors/errors.ts'
 import { commandOp } from '../../lib/protocol/kv/commands.ts'
 import { RequestTimes } from '../../lib/server/clients/request-observers.ts'
 import type { SlowLine } from '../../lib/server/clients/slow-log.ts'

@@ -1,6 +1,6 @@
 // The watches of a client connection: start, refusals, full links and end.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { unguarded } from '../../lib/base/process/guard.ts'
 import { clientFrameKind } from '../../lib/protocol/client.ts'
 import { writeWatch } from '../../lib/protocol/watch.ts'

@@ -1,7 +1,7 @@
 // Failing cases as JSON: they are read as they were written, and each error is one sentence.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { faultNames } from '../../lib/sim/faults/schedule.ts'
 import { runSeed } from '../../lib/sim/run.ts'
 import { type Case, caseFrom, formatCase, readCase, runCase } from '../../lib/sim/shrink/case.ts'

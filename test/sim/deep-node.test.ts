@@ -1,6 +1,6 @@
 // The node runtime of a server in virtual time: bootstrap, elections, writes, power failures and full disks.
 import { t } from 'tap'
-import type { StrettoError } from '../../lib/base/errors.ts'
+import type { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Client } from '../../lib/client/kv-client.ts'
 import { leaderId } from '../../lib/cluster/build-status.ts'
 import { Supervisor } from '../../lib/cluster/life-cycle/supervisor.ts'

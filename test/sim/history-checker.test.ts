@@ -1,6 +1,6 @@
 // The checks for reads of earlier revisions: they accept every allowed result, and no other.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { HistoryChecker, type HistoryQuery } from '../../lib/sim/checks/history-checker.ts'
 import { OracleStore } from '../../lib/sim/oracle/store.ts'
 

@@ -1,6 +1,6 @@
 // A deploy with a mistyped backup URL, or with credentials that cannot replace objects, fails in each recipe.
 import { t } from 'tap'
-import { errorText } from '../../lib/base/usage-error.ts'
+import { errorText } from '../../lib/base/errors/usage-error.ts'
 import { firstRelease } from '../helpers/sim/platform/instance.ts'
 import { runPlatform } from '../helpers/sim/platform/platform.ts'
 import { checkSite } from '../helpers/sim/platform/site.ts'

@@ -1,6 +1,6 @@
 // A small ephemeral cluster cannot serve without its bucket. Whoever asks it then learns the reason of the bucket.
 import { t } from 'tap'
-import type { StrettoError } from '../../lib/base/errors.ts'
+import type { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Client } from '../../lib/client/kv-client.ts'
 import { SimulatedCaller } from '../../lib/sim/workload/workload.ts'
 import type { SimBucket } from '../helpers/sim/object-store.ts'

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { t } from 'tap'
 import { assertionError } from '../../lib/base/assert.ts'
-import type { StrettoError } from '../../lib/base/errors.ts'
+import type { StrettoError } from '../../lib/base/errors/errors.ts'
 import type { FaultClass, FaultEvent } from '../../lib/sim/faults/schedule.ts'
 import type { Case } from '../../lib/sim/shrink/case.ts'
 import { type ShrinkProgress, type ShrunkRun, shrinkCase } from '../../lib/sim/shrink/shrink.ts'

@@ -1,6 +1,6 @@
 // Corrupt blocks of the state are repaired in place with the help of the other members, also if each member has some.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Client } from '../../lib/client/kv-client.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { SimulatedCaller } from '../../lib/sim/workload/workload.ts'

@@ -1,6 +1,6 @@
 // Events that commands publish: numbered equally on all replicas, and sent to each subscriber in order and once.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { pack, unpack } from '../../lib/protocol/msgpack.ts'
 import type { CommandContext } from '../../lib/state/application/command-execution.ts'
 import { withClusterOrigin } from '../../lib/state/cluster-origin.ts'

@@ -1,7 +1,7 @@
 // The adapter for state machines in memory: it passes the suite, and protects simple machines from common mistakes.
 import { t } from 'tap'
 import { AssertionError } from '../../lib/base/assert.ts'
-import { numberOfCode, StrettoError } from '../../lib/base/errors.ts'
+import { numberOfCode, StrettoError } from '../../lib/base/errors/errors.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
 import type { QueryContext } from '../../lib/state/application/command-execution.ts'
 import { fromMemoryMachine } from '../../lib/state/application/in-memory-machine.ts'

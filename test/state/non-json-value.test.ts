@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { jsonBytes, jsonValue } from '../../lib/base/json-bytes.ts'
-import { valueDifference } from '../../lib/client/value-difference.ts'
+import { valueDifference } from '../../lib/client/values/value-difference.ts'
 import { findNonJsonValue } from '../../lib/state/application/non-json-value.ts'
 
 void t.test('a value is found exactly if JSON changes the state', async t => {

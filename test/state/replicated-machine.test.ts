@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import { AssertionError } from '../../lib/base/assert.ts'
 import { writeU16, writeU32, writeU64 } from '../../lib/base/bytes.ts'
-import { numberOfCode } from '../../lib/base/errors.ts'
+import { numberOfCode } from '../../lib/base/errors/errors.ts'
 import type { CommandResult, RecordResult } from '../../lib/protocol/command-result.ts'
 import { writeMembership } from '../../lib/protocol/membership.ts'
 import {

@@ -2,7 +2,7 @@
 
 import { t } from 'tap'
 import { connect } from '../../lib/client/client.ts'
-import { tupleKey } from '../../lib/client/tuple-key.ts'
+import { tupleKey } from '../../lib/client/values/tuple-key.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
 import { declareIndex } from '../helpers/client/declare-index.ts'

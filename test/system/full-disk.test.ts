@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
-import type { StrettoError } from '../../lib/base/errors.ts'
+import type { StrettoError } from '../../lib/base/errors/errors.ts'
 import type { Client } from '../../lib/client/client.ts'
 import { Load } from '../helpers/cluster/checked-load.ts'
 import { ask, RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'

@@ -1,6 +1,6 @@
 // An application for the replay of `undo --writes`: bookings in a collection with unique seats, a counter of ids, a
 // total that is kept by hand, and reminders that a worker sends.
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import type { Random } from '../../lib/base/random.ts'
 import type { Client } from '../../lib/client/client.ts'
 import { createQueue } from '../../lib/queue/queue.ts'

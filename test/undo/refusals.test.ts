@@ -1,6 +1,6 @@
 // `undo --writes` when the cluster refuses a commit, or its answer is lost.
 import { t } from 'tap'
-import { StrettoError } from '../../lib/base/errors.ts'
+import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { op } from '../../lib/client/client.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { receiptKey } from '../../lib/undo/writes/receipt.ts'

@@ -2,7 +2,7 @@
 //
 // The load and the queries run on one server, and are compared by CPU time. Builds run on three servers, because each
 // of their steps is a commit.
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { reportsThreads } from '../../runner/host.ts'
 import { costMetric, countText, timeMetric } from '../../runner/metric.ts'
 import type { Settings } from '../../runner/settings.ts'

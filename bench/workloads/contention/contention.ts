@@ -1,6 +1,6 @@
 // The workload `contention`: how many transactions commit while callers compete for the same records.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { WrongAnswer } from '../../runner/callers.ts'
 import { costMetric, rateMetric, timeMetric } from '../../runner/metric.ts'
 import { type Pace, pacesOf, paceText, partOfPace } from '../../runner/pace.ts'

@@ -1,7 +1,7 @@
 // How the cost of a call grows with the nodes, the size of values, the keys or the connections.
 import { statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { formatSize } from '../../../lib/base/size-text.ts'
+import { formatSize } from '../../../lib/base/text/size-text.ts'
 import { costMetric, countText, timeMetric } from '../../runner/metric.ts'
 import { pacesOf, paceText } from '../../runner/pace.ts'
 import type { StoreSize } from '../../runner/settings.ts'

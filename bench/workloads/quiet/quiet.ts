@@ -1,7 +1,7 @@
 // The workload `quiet`: how long an application with few requests waits for a call, and what that call costs.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { formatDuration } from '../../../lib/base/duration-text.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
+import { formatDuration } from '../../../lib/base/text/duration-text.ts'
 import { WrongAnswer } from '../../runner/callers.ts'
 import { startCostMeter } from '../../runner/host.ts'
 import { costMetric, latencyMetrics } from '../../runner/metric.ts'

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { rootDirectory } from '../../../bin/launcher.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { countText } from '../../runner/metric.ts'
 import { RemoteObject } from '../../runner/remote-object.ts'
 import type { Case, Sample, Starter, Workload, WorkloadSettings } from '../../runner/workload.ts'

@@ -1,6 +1,6 @@
 // Connects a process of `stretto bench` to a cluster. The command passes its TLS options and login in the environment.
 import type { Client } from '../../../lib/client/client.ts'
-import { connectInNode } from '../../../lib/client/node-connect.ts'
+import { connectInNode } from '../../../lib/client/nodejs/node-connect.ts'
 import { inheritedLogin } from '../../support/options/login-options.ts'
 import { clientTlsOf, tlsOptionsIn } from '../../support/options/tls-options.ts'
 

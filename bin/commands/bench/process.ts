@@ -7,7 +7,7 @@ import { BaselineServer } from '../../../bench/systems/baselines/baselines.ts'
 import { LoadGenerator } from '../../../bench/systems/loads/load-generator.ts'
 import { RedisGenerator } from '../../../bench/systems/loads/redis-load.ts'
 import { workloads } from '../../../bench/workloads/table.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { connectTo } from './connect.ts'
 
 export function benchProcess(command: Command): void {

@@ -1,7 +1,7 @@
 // The prefix that separates a benchmark from the data of a running cluster. Each run has a new one. Its workloads get
 // only the namespace of that prefix, so they can neither read nor change another key or lock.
 import { randomBytes } from 'node:crypto'
-import { errorText } from '../../../lib/base/usage-error.ts'
+import { errorText } from '../../../lib/base/errors/usage-error.ts'
 import { CommandError, exitCode } from '../../support/process/exit-code.ts'
 import { connectTo } from './connect.ts'
 

@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { errorText } from '../../../lib/base/usage-error.ts'
+import { errorText } from '../../../lib/base/errors/usage-error.ts'
 import { checkBackup, encryptBackup } from '../../../lib/offline/backup-file.ts'
 import type { NodeHttp } from '../cluster/node-http.ts'
 import { CommandError, exitCode } from '../process/exit-code.ts'

@@ -1,7 +1,7 @@
 // `stretto status --hot`: the most active clients and the hottest keys of each node.
 
-import { formatSize } from '../../../lib/base/size-text.ts'
-import { errorText } from '../../../lib/base/usage-error.ts'
+import { errorText } from '../../../lib/base/errors/usage-error.ts'
+import { formatSize } from '../../../lib/base/text/size-text.ts'
 import type { ContendedKey, HotKey, HotKeysReport } from '../../../lib/server/clients/hot-keys.ts'
 import { type Output, tableText } from '../output/print.ts'
 import type { NodeHttp } from './node-http.ts'

@@ -1,6 +1,6 @@
 // Shared by `members` and `plan`: the options and arguments of a membership change.
 import type { Command } from 'commander'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { formatAddress, parseAddress } from '../../../lib/options/address.ts'
 import type { ClientOptions } from '../options/client-options.ts'
 

@@ -3,7 +3,7 @@
 import { Agent, type ClientRequest, get, type IncomingMessage, type RequestOptions } from 'node:http'
 import { get as getSecurely, Agent as SecureAgent } from 'node:https'
 import type { ConnectionOptions } from 'node:tls'
-import { type ErrorCode, StrettoError } from '../../../lib/base/errors.ts'
+import { type ErrorCode, StrettoError } from '../../../lib/base/errors/errors.ts'
 import { clientEnv } from '../../../lib/base/process/client-env.ts'
 import { parseEndpoint } from '../../../lib/client/connection/endpoints.ts'
 import { DialLookup, threadResolver } from '../../../lib/network/dns/dial-lookup.ts'

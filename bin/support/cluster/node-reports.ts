@@ -1,6 +1,6 @@
 // Asks nodes for their status: those at the endpoints, and the other members that they name.
 
-import { errorText } from '../../../lib/base/usage-error.ts'
+import { errorText } from '../../../lib/base/errors/usage-error.ts'
 import type { NodeStatus } from '../../../lib/node/status.ts'
 import type { NodeHttp } from './node-http.ts'
 

@@ -4,7 +4,7 @@
 // and have never run. Nodes of `stretto start` may depend on options that this command does not know.
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import type { Inspection } from '../../../lib/offline/inspect.ts'
 import { hasState, nodesOf, shapeFile, writeShape } from './cluster-shape.ts'
 

@@ -1,8 +1,8 @@
 // Reads keys and values from JSON lines, as `stretto export` and `stretto get -o json` print them.
 import { addAbortSignal, type Readable } from 'node:stream'
-import { parseJson } from '../../../lib/base/json.ts'
-import { errorText, UsageError } from '../../../lib/base/usage-error.ts'
-import { encodeText } from '../../../lib/client/encoding.ts'
+import { errorText, UsageError } from '../../../lib/base/errors/usage-error.ts'
+import { parseJson } from '../../../lib/base/text/json.ts'
+import { encodeText } from '../../../lib/client/values/encoding.ts'
 import { parseWithWrittenNumbers } from '../../../lib/export/exact-json.ts'
 import { type ImportedEntry, importBatchBytesMax, importBatchEntriesMax } from '../../../lib/import/entry-import.ts'
 import { readJsonLines } from '../../../lib/import/json-lines.ts'

@@ -1,5 +1,5 @@
 // `stretto import --dry-run`: checks the whole input without a cluster, and shows its first records.
-import { shorten } from '../../../lib/base/message-text.ts'
+import { shorten } from '../../../lib/base/errors/message-text.ts'
 import type { ImportedEntry } from '../../../lib/import/entry-import.ts'
 import { jsonOfBytes } from '../../../lib/node/json-entry.ts'
 import type { ClientOptions } from '../options/client-options.ts'

@@ -1,7 +1,7 @@
 // `stretto import --from-etcd`: copies a running etcd cluster, and follows it until its clients have moved.
 
 import type { ConnectionOptions } from 'node:tls'
-import { errorText, systemErrorCode, UsageError } from '../../../lib/base/usage-error.ts'
+import { errorText, systemErrorCode, UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { type Client, StrettoError } from '../../../lib/client/client.ts'
 import { grpcCode } from '../../../lib/etcd/errors.ts'
 import { GrpcClient, GrpcError, noOutcome } from '../../../lib/etcd/import/grpc-client.ts'

@@ -1,5 +1,5 @@
 // Shows on standard error how far a long import has come.
-import { formatSize } from '../../../lib/base/size-text.ts'
+import { formatSize } from '../../../lib/base/text/size-text.ts'
 import type { ImportedEntry } from '../../../lib/import/entry-import.ts'
 import { createProgress } from '../output/progress.ts'
 

@@ -1,6 +1,6 @@
 // `stretto index check`: prints the problems of indexes while they are found, and says what to do about them.
 
-import { quote } from '../../../lib/base/message-text.ts'
+import { quote } from '../../../lib/base/errors/message-text.ts'
 import { type AdminStore, type ListedIndex, readCheckPages } from '../../../lib/collection/admin/index-admin.ts'
 import { zonelessTimeText } from '../../../lib/collection/admin/index-text.ts'
 import { jsonOfBytes } from '../../../lib/node/json-entry.ts'

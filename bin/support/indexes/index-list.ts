@@ -1,7 +1,7 @@
 // Finds and prints indexes, and waits for their builds.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { formatSize } from '../../../lib/base/size-text.ts'
+import { formatSize } from '../../../lib/base/text/size-text.ts'
 import {
   type AdminStore,
   countBuildKeys,

@@ -1,8 +1,8 @@
 // `stretto index query`: turns the arguments into a query, and prints its records.
-import { quote } from '../../../lib/base/message-text.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
-import { encodeBound } from '../../../lib/client/encoding.ts'
+import { quote } from '../../../lib/base/errors/message-text.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { decodeEntry, type Entry } from '../../../lib/client/results.ts'
+import { encodeBound } from '../../../lib/client/values/encoding.ts'
 import { type AdminQuery, findStringReading, queryIndex } from '../../../lib/collection/admin/admin-query.ts'
 import { filterText, type TextFilter } from '../../../lib/collection/admin/filter.ts'
 import type { AdminStore, ListedIndex } from '../../../lib/collection/admin/index-admin.ts'

@@ -1,6 +1,6 @@
 // Reads all of standard input or of a file, up to a size limit.
 import { createReadStream, fstatSync } from 'node:fs'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 
 /** Whether standard input is a file with content, or a pipe. Only reading a pipe could show that it is empty. */
 export function mayHaveInput(): boolean {

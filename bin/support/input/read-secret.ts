@@ -2,9 +2,9 @@
 // showing it, from a variable, or the first line of standard input.
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
-import { checkEncoding, checkPassword } from '../../../lib/base/pasted-value.ts'
-import { textOf } from '../../../lib/base/text.ts'
-import { errorText, UsageError } from '../../../lib/base/usage-error.ts'
+import { errorText, UsageError } from '../../../lib/base/errors/usage-error.ts'
+import { checkEncoding, checkPassword } from '../../../lib/base/text/pasted-value.ts'
+import { textOf } from '../../../lib/base/text/text.ts'
 import { secretLineIn } from '../../../lib/network/secret-file.ts'
 import { withoutFinalLineBreak } from '../../../lib/network/secret-value.ts'
 import { exitCode } from '../process/exit-code.ts'

@@ -1,12 +1,12 @@
 // Converts a transaction from JSON, with strict validation, and its result to JSON.
 
-import { parseDuration } from '../../../lib/base/duration-text.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
+import { parseDuration } from '../../../lib/base/text/duration-text.ts'
 import { cmp, op } from '../../../lib/client/client.ts'
-import { type Bounds, encodeText, type Key } from '../../../lib/client/encoding.ts'
 import type { NamedBounds } from '../../../lib/client/options.ts'
 import type { Comparison, KeyTests, RangeTests } from '../../../lib/client/txn/comparisons.ts'
 import type { Op, OpKind } from '../../../lib/client/txn/operations.ts'
+import { type Bounds, encodeText, type Key } from '../../../lib/client/values/encoding.ts'
 import { isEntry, jsonOfEntry } from '../../../lib/node/json-entry.ts'
 import { relations, ttlMsMax, txnDepthMax } from '../../../lib/protocol/kv/commands.ts'
 import { isLargeId, type LeaseId } from '../../../lib/protocol/kv/fields.ts'

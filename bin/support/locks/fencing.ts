@@ -1,7 +1,7 @@
 // The fencing token that `stretto lock` passes to its command in the environment, and the option
 // `--fenced` that uses it.
 import type { Command } from 'commander'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import type { FencingRef } from '../../../lib/client/options.ts'
 
 const keyVariable = 'STRETTO_LOCK_KEY'

@@ -1,7 +1,7 @@
 // Shared by `lock` and `elect`: their options, and holding ownership until it is lost or the process is interrupted.
 import type { Command } from 'commander'
-import { parseDuration } from '../../../lib/base/duration-text.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
+import { parseDuration } from '../../../lib/base/text/duration-text.ts'
 import type { AcquireOptions, Held } from '../../../lib/client/client.ts'
 import { ttlMsMax } from '../../../lib/protocol/kv/commands.ts'
 import { type ClientOptions } from '../options/client-options.ts'

@@ -1,5 +1,5 @@
 // Says which command to use on a defined machine, in place of one that needs the key-value store.
-import { errorText } from '../../../lib/base/usage-error.ts'
+import { errorText } from '../../../lib/base/errors/usage-error.ts'
 import { withAdvice } from '../process/exit-code.ts'
 
 const alternatives: readonly (readonly [commands: readonly string[], advice: string])[] = [

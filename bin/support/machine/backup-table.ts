@@ -1,7 +1,7 @@
 // Reads one table of a defined machine from a backup file, in pages and with the cursors of a node.
 //
 // The rule: no row is returned before the whole file is verified, and the memory does not grow with the file.
-import { quote, shorten } from '../../../lib/base/message-text.ts'
+import { quote, shorten } from '../../../lib/base/errors/message-text.ts'
 import type { ListedRow } from '../../../lib/machine/administration.ts'
 import { listedRow, listingCursorAt, listingStart } from '../../../lib/machine/run/inspection.ts'
 import { keySpace, nameIn, rangeUnder, type StoredRange, tablePrefix } from '../../../lib/machine/run/rows/keys.ts'

@@ -1,5 +1,5 @@
 // `stretto machine rows`: prints rows of a table, from a running cluster or from a backup file.
-import { errorText, UsageError } from '../../../lib/base/usage-error.ts'
+import { errorText, UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { inspectMachine, type ListedRow } from '../../../lib/machine/administration.ts'
 import type { MachineChannel } from '../../../lib/machine/client.ts'
 import type { RowKey } from '../../../lib/machine/definition.ts'

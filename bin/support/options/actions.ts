@@ -1,7 +1,7 @@
 // Commands with a verb, such as `stretto user add NAME`: checks the arguments of the verb, and lists
 // all verbs in the help.
 import { Argument, type Command } from 'commander'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import type { Client } from '../../../lib/client/client.ts'
 import { formatText, outputOf, printJson, printLine } from '../output/print.ts'
 import { addClientOptions, type ClientOptions, useClient } from './client-options.ts'

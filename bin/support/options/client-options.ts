@@ -1,7 +1,7 @@
 // Options shared by the commands that connect to a cluster (endpoints, output, timeout), and their client.
 import { type Command, Option } from 'commander'
-import { parseDuration } from '../../../lib/base/duration-text.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
+import { parseDuration } from '../../../lib/base/text/duration-text.ts'
 import type { Client } from '../../../lib/client/client.ts'
 import { formatAddress, parseAddress } from '../../../lib/options/address.ts'
 import { listOf } from '../../../lib/options/option-value.ts'
@@ -76,7 +76,7 @@ export async function useClient(
   { isForMembership = false } = {}
 ): Promise<void> {
   const { endpoints, login, settings } = await readConnection(options)
-  const { connectInNode } = await import('../../../lib/client/node-connect.ts')
+  const { connectInNode } = await import('../../../lib/client/nodejs/node-connect.ts')
   const connect = connectInNode({ ...commandConduct, isForMembership })
   const db = connect(endpoints, { valueEncoding: 'bytes', ...settings })
   try {

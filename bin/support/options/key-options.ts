@@ -1,7 +1,7 @@
 // Keys and key ranges on the command line: text, or base64 for binary keys.
 import type { Command } from 'commander'
-import { UsageError } from '../../../lib/base/usage-error.ts'
-import type { Key } from '../../../lib/client/encoding.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
+import type { Key } from '../../../lib/client/values/encoding.ts'
 import { formatBytes, formatText } from '../output/print.ts'
 import { CommandError, exitCode } from '../process/exit-code.ts'
 

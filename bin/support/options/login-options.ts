@@ -1,8 +1,8 @@
 // The login of the commands that connect to a cluster: a user with its password or a token, and the peer secret.
 // None of these secrets is ever an argument.
 import type { Command } from 'commander'
-import { StrettoError } from '../../../lib/base/errors.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { isRegularFile } from '../../../lib/network/renewable.ts'
 import { readLoginFile, readPeerSecret } from '../../../lib/network/secret-file.ts'
 import { readSecretValue } from '../../../lib/options/peer-secret.ts'

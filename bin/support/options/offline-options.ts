@@ -1,7 +1,7 @@
 // Shared by the commands that work on files, without a cluster: the option `--output` and one-line file system errors.
 import { type Command, Option } from 'commander'
-import { StrettoError } from '../../../lib/base/errors.ts'
-import { errorText, systemErrorCode, UsageError } from '../../../lib/base/usage-error.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
+import { errorText, systemErrorCode, UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { OpenError } from '../../../lib/storage/log/errors.ts'
 import type { Output } from '../output/print.ts'
 

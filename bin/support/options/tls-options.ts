@@ -1,6 +1,6 @@
 // The TLS options of the commands that connect to a cluster.
 import type { Command } from 'commander'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import type { ClientTls } from '../../../lib/network/tls/client-tls.ts'
 import type { ClientDialTerms } from '../../../lib/network/tls/dial.ts'
 

@@ -1,5 +1,5 @@
 // Formats a JSON line of a node's log for a terminal: local time, level and message.
-import { formatLogText } from '../../../lib/base/log-text.ts'
+import { formatLogText } from '../../../lib/base/text/log-text.ts'
 import { formatText, styled } from './print.ts'
 
 const colourOfLevel: Readonly<Record<string, 'red' | 'yellow' | 'gray'>> = {

@@ -1,11 +1,11 @@
 // Output formats of the commands: tables, JSON lines and plain values.
 import { once } from 'node:events'
 import { styleText } from 'node:util'
-import { formatText } from '../../../lib/base/pasted-value.ts'
+import { formatText } from '../../../lib/base/text/pasted-value.ts'
 import { tupleKeyText } from '../../../lib/console/keys/tuple-key-text.ts'
 import { isEntry, jsonOfEntry, type PlainEntry, textOfBytes } from '../../../lib/node/json-entry.ts'
 
-export { formatText } from '../../../lib/base/pasted-value.ts'
+export { formatText } from '../../../lib/base/text/pasted-value.ts'
 
 export const outputs = ['table', 'json', 'value'] as const
 export type Output = (typeof outputs)[number]

@@ -1,6 +1,6 @@
 // Maps a thrown error to the exit code and the one-line message of a command.
-import { type ErrorCode, StrettoError } from '../../../lib/base/errors.ts'
-import { errorText, systemErrorCode, UsageError } from '../../../lib/base/usage-error.ts'
+import { type ErrorCode, StrettoError } from '../../../lib/base/errors/errors.ts'
+import { errorText, systemErrorCode, UsageError } from '../../../lib/base/errors/usage-error.ts'
 import type { PutResult } from '../../../lib/client/results.ts'
 
 export const exitCode = {

@@ -1,5 +1,5 @@
 // Reads the list of `undo --revisions`, in the forms that jq prints: one number on each line, or a JSON array.
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { readInput } from '../input/read-input.ts'
 import { formatBytes } from '../output/print.ts'
 

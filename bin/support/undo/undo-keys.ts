@@ -2,9 +2,9 @@
 //
 // Each can be a tuple in the form in which the command prints it. A key may also really be called `files/(1)`, so such
 // a text counts as a tuple only if no stored key begins with it.
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import type { Client } from '../../../lib/client/client.ts'
-import { endOfPrefix } from '../../../lib/client/encoding.ts'
+import { endOfPrefix } from '../../../lib/client/values/encoding.ts'
 import { isCompacted } from '../../../lib/client/watch/key-changes.ts'
 import { keyOfTupleText } from '../../../lib/console/keys/tuple-key-text.ts'
 import type { KeyRange } from '../../../lib/protocol/kv/fields.ts'

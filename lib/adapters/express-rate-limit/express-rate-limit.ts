@@ -4,7 +4,7 @@
 // client that is far above its limit cost a read instead of a write, and each process counts those for itself.
 import { createHash } from 'node:crypto'
 import { type Comparison, cmp, type Entry, op, type Store } from '../../client/client.ts'
-import { reservedRangeOf } from '../../client/reserved-keys.ts'
+import { reservedRangeOf } from '../../client/values/reserved-keys.ts'
 import type { AnyStore } from '../any-store.ts'
 import { leaseTtl } from '../lease-ttl.ts'
 import { LateResponses } from './late-responses.ts'

@@ -1,9 +1,9 @@
 // A storage adapter for Keyv.
 
-import { quote } from '../../base/message-text.ts'
+import { quote } from '../../base/errors/message-text.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 import { type Store, StrettoError } from '../../client/client.ts'
-import { checkKeyLength } from '../../client/encoding.ts'
+import { checkKeyLength } from '../../client/values/encoding.ts'
 import type { AnyStore } from '../any-store.ts'
 import { ttlOption } from '../lease-ttl.ts'
 import { isPrivateKey, KeyvEntries, newestOf, withoutTag } from './entries.ts'

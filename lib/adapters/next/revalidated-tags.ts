@@ -4,7 +4,7 @@
 // takes effect on its own instance immediately, and is written again and again until the cluster has stored it.
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { textOfThrown } from '../../base/message-text.ts'
+import { textOfThrown } from '../../base/errors/message-text.ts'
 import { type ErrorCode, type Store, StrettoError } from '../../client/client.ts'
 import type { AnyStore } from '../any-store.ts'
 import { ThrottledWarnings } from '../throttled-warnings.ts'

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serialize } from 'node:v8'
 import type { Adapter, ClusterAdapterOptions } from 'socket.io-adapter'
-import { pooledBinary } from '../../client/encoding.ts'
+import { pooledBinary } from '../../client/values/encoding.ts'
 import type { AnyStore } from '../any-store.ts'
 import { ThrottledWarnings } from '../throttled-warnings.ts'
 import { defineAdapter, type StoredSession } from './adapter.ts'

@@ -8,9 +8,9 @@
 import { isUtf8 } from 'node:buffer'
 import { isAnyArrayBuffer } from 'node:util/types'
 import { ownCopy } from '../../base/bytes.ts'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import { type Entry, op, type Store } from '../../client/client.ts'
-import { checkValueLength, decodeText, encodeText } from '../../client/encoding.ts'
+import { checkValueLength, decodeText, encodeText } from '../../client/values/encoding.ts'
 
 type Kind = 'text' | 'base64' | 'bytes'
 

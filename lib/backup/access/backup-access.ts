@@ -6,8 +6,8 @@
 // A node probes when it has entered a cluster, when one of its requests fails or is slow, and when its leader asks it
 // to. It retries a failed probe until one succeeds. There are no periodic probes, so a healthy cluster pays for none.
 import type { Env } from '../../base/env.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { errorText } from '../../base/usage-error.ts'
 import type { AccessReading } from '../../node/backup/backup-view.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { type Claimant, machineRefusal, secretRefusal } from '../lease/claim-refusal.ts'

@@ -2,7 +2,7 @@
 //
 // A location is prepared if it holds a backup of any release, or the object `prepared`. Only the name of that object
 // counts. So it needs no key, a change of the key leaves it alone, and earlier releases ignore it.
-import { UsageError } from '../../base/usage-error.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
 import { readLineageEnd } from '../objects/lineage.ts'
 import { preparedName, probeName } from '../objects/object-names.ts'
 import type { ObjectStore } from '../stores/object-store.ts'

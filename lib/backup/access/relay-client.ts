@@ -13,7 +13,7 @@
 //
 // The relay passes each call to the store once, and answers only after the store has answered. A relayed call therefore
 // has the same guarantees as a direct call of an `ObjectStore`, and the lease depends on those guarantees.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { Dialler } from '../../network/dialler.ts'
 import type { Identity } from '../../network/handshake.ts'
 import type { Link, LinkHandler, Net } from '../../network/net.ts'

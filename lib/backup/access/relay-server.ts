@@ -4,8 +4,8 @@
 // so the relay shows it no data that a member cannot read. The relay never removes an object, and refuses names outside
 // of the backup.
 import { isBytes } from '../../base/bytes.ts'
-import { StrettoError } from '../../base/errors.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { Handshake, type Identity } from '../../network/handshake.ts'
 import type { Link, LinkHandler, Net } from '../../network/net.ts'
 import { hintNames, isObjectName } from '../objects/object-names.ts'

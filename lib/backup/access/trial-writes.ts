@@ -2,7 +2,7 @@
 //
 // A bucket can permit them separately. For example, it may accept new objects and refuse to replace one. The owner
 // could then claim the backup, but never write a heartbeat.
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 const replaceAdvice = 'the credentials must permit that, and no bucket lock or retention policy may forbid it'

@@ -3,9 +3,9 @@
 
 import { writeU32 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
-import { isDataLoss } from '../../base/data-loss.ts'
 import type { Done, Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { isDataLoss } from '../../base/errors/error-causes.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'

@@ -2,7 +2,7 @@
 // node from deleting old files of its state.
 import { declareAccounts } from '../../base/accounts.ts'
 import type { Cancel, Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { OpenBackup } from './create-backup.ts'
 
 const atOnceMax = 2

@@ -1,7 +1,7 @@
 // Finds out from the continuous backup whether the cluster that owns it has ended. An ephemeral node without a cluster
 // uses this to decide whether to keep looking for that cluster, or to create a new one from the backup.
-import { StrettoError } from '../../base/errors.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { findGenerationOf, type Generation, hasLaterRecord, readLineageEnd } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { canApply, isReservedForOther, readHandoverRequest } from './handover-request.ts'

@@ -3,8 +3,8 @@
 //
 // Listings are not authenticated, so a restore reads each object whose name it relies on. Nothing here detects an
 // object that is removed, or replaced by an earlier version of itself: the backup can be put back to an earlier time.
-import { StrettoError } from '../../base/errors.ts'
-import { UsageError } from '../../base/usage-error.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
 import { BackupCipher, type BackupKeys, decryptBackup, type FillRandom } from '../../storage/backup/encryption.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { hintNames } from './object-names.ts'

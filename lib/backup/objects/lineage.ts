@@ -9,9 +9,9 @@
 // record without a head proves that the head was lost.
 //
 // The "first layout" is the way in which an earlier release named its objects (`object-names.ts`). It has no heads.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
 import { type MachineMark, markOf } from '../../base/machine-mark.ts'
-import { UsageError } from '../../base/usage-error.ts'
 import type { Index, NodeId } from '../../raft/types.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import {

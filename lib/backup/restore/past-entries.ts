@@ -1,6 +1,7 @@
 // Reads the entries that a continuous backup has at one moment, without creating a cluster from it.
+
+import { UsageError } from '../../base/errors/usage-error.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
-import { UsageError } from '../../base/usage-error.ts'
 import { restoreState, stateIn } from '../../offline/state-directory.ts'
 import { withTemporaryDirectory } from '../../offline/temporary-directory.ts'
 import type { KeyRange, LeaseId } from '../../protocol/kv/fields.ts'

@@ -4,8 +4,8 @@
 // state is renamed when it is complete, so that no node opens a part of it. Only the application can execute the
 // commands of its own state machine, so that log is copied into the new directory, and executed at the first start.
 import { readU16 } from '../../base/bytes.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
-import { UsageError } from '../../base/usage-error.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import { adoptState, revisionOffset } from '../../offline/adopt-state.ts'
 import { dropHistory } from '../../offline/drop-history.ts'

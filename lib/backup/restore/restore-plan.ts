@@ -5,8 +5,8 @@
 //
 // A backup consists of generations, one for each cluster that has written into it (`lineage.ts`). The head of a
 // generation states in `promised` how far it has been restorable, which reveals the loss of its newest objects.
-import { StrettoError } from '../../base/errors.ts'
-import { UsageError } from '../../base/usage-error.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
 import { revisionOffset } from '../../offline/adopt-state.ts'
 import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'

@@ -1,6 +1,6 @@
 // Verifies a continuous backup: makes a trial restore of its newest state, and checks all other objects' checksums.
 import { join } from 'node:path'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { checkState } from '../../offline/check-state.ts'
 import { emptyStateOn, restoreState, stateDiskIn } from '../../offline/state-directory.ts'

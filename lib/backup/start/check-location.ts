@@ -9,8 +9,9 @@
 //   stops the deploy. The node could not serve without the bucket anyway.
 // - Any other node goes on, because its cluster may need it as a voter during an outage. Its probes keep it from
 //   becoming ready.
+
+import { UsageError } from '../../base/errors/usage-error.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { UsageError } from '../../base/usage-error.ts'
 import type { LocationGuard } from '../access/location-guard.ts'
 import { requirePrepared } from '../access/prepared-location.ts'
 import { type ColdStartParts, retried } from './cold-start.ts'

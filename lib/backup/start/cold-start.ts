@@ -7,12 +7,12 @@
 //
 // An error is never taken for an empty backup. After a failed request, the node logs the reason and retries.
 import { AssertionError } from '../../base/assert.ts'
-import { isDiskFull } from '../../base/disk-full.ts'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { isDiskFull } from '../../base/errors/error-causes.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { errorText, UsageError, usageError } from '../../base/errors/usage-error.ts'
 import { markOf } from '../../base/machine-mark.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { errorText, UsageError, usageError } from '../../base/usage-error.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../../node/run/node-runtime-parts.ts'

@@ -9,8 +9,8 @@
 // Before a member ends, it uploads all records that it has applied. The survivor that closes the backup also uploads
 // the rest of its log, because the lost leader may have acknowledged those records.
 import type { Env } from '../../base/env.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { type MachineMark, markOf } from '../../base/machine-mark.ts'
-import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { writeMembership } from '../../protocol/membership.ts'
 import { isOnlyVoter } from '../../raft/membership.ts'

@@ -2,9 +2,9 @@
 import { link, open, opendir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { Env } from '../../base/env.ts'
+import { systemErrorCode, UsageError } from '../../base/errors/usage-error.ts'
 import { syncDirectory } from '../../base/process/sync-directory.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
-import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { makeDirectory } from '../../storage/log/directory.ts'
 import { type ListRange, type ObjectStore, unfinishedSuffix } from './object-store.ts'
 

@@ -1,7 +1,7 @@
 // Signs the requests to a bucket and sends them over the network.
 import { AwsV4Signer } from 'aws4fetch'
 import { concatBytes } from '../../base/bytes.ts'
-import { errorText, UsageError } from '../../base/usage-error.ts'
+import { errorText, UsageError } from '../../base/errors/usage-error.ts'
 import { defaultDialOptions } from '../../network/tls/context.ts'
 import type { BucketAddress, S3Credentials } from '../../options/backup-url.ts'
 import { signForGoogle } from './google-signature.ts'

@@ -3,8 +3,8 @@
 // Signatures and the network are in `s3-endpoint.ts`, so that the simulator can run this file against its own bucket.
 import { createHash } from 'node:crypto'
 import type { Env } from '../../base/env.ts'
+import { errorText, systemErrorCode, UsageError } from '../../base/errors/usage-error.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { errorText, systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { isUnknownIssuer } from '../../network/tls/fault-text.ts'
 import type { ListRange, ObjectStore } from './object-store.ts'
 

@@ -7,7 +7,7 @@
 import { X509Certificate } from 'node:crypto'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { TLSSocket } from 'node:tls'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { isIssuedForHost, otherNameError } from '../../network/tls/context.ts'
 import { certificateFault } from '../../network/tls/fault-text.ts'
 

@@ -4,8 +4,8 @@
 // The node first surveys the backup to find where it ends (`survey.ts`), and then uploads the rest of its log. A sole
 // voter also closes the backup, by writing a head which says that the next cluster may take over without waiting.
 
+import { errorText } from '../../base/errors/usage-error.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { isOnlyVoter } from '../../raft/membership.ts'
 import type { Index } from '../../raft/types.ts'

@@ -1,7 +1,7 @@
 // The `Env` of a client in a real process or page: its clock, timers and random numbers.
 
-import { durationMsMax } from '../duration.ts'
 import type { Cancel, Env } from '../env.ts'
+import { durationMsMax } from '../text/duration.ts'
 
 export function clientEnv(): Env {
   return {

@@ -2,7 +2,7 @@
 import { closeSync, openSync } from 'node:fs'
 import { devNull } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isDescriptorShortage } from '../descriptor-shortage.ts'
+import { isDescriptorShortage } from '../errors/error-causes.ts'
 
 /** Enough to open a data directory and start the thread of its state. */
 const neededDescriptors = 16

@@ -2,8 +2,8 @@
 //
 // Such code can fail in two ways, by throwing and by returning a promise that rejects. TypeScript accepts an async
 // function wherever the result is ignored, so both ways are always handled, and in the same manner.
-import { isError } from '../errors.ts'
-import { stringOfThrown } from '../message-text.ts'
+import { isError } from '../errors/errors.ts'
+import { stringOfThrown } from '../errors/message-text.ts'
 
 /** Receives what a function has thrown, or the reason of its rejection. It must not fail itself. */
 type FailureReport = (error: unknown) => void

@@ -3,7 +3,7 @@
 // A small body never waits, whether or not its length is announced. A large one is read only once its memory is
 // reserved. Without an announced length, that is the largest possible size, until the body is complete.
 import type { IncomingMessage } from 'node:http'
-import { StrettoError } from '../errors.ts'
+import { StrettoError } from '../errors/errors.ts'
 import { type FreeMemory, type RequestMemory, smallRequestBytes } from '../request-memory.ts'
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */

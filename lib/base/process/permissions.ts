@@ -4,7 +4,7 @@
 // stretto's own threads, so a node can still run in one. It must then keep to what the process has been allowed.
 import { fsyncSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { systemErrorCode, UsageError } from '../usage-error.ts'
+import { systemErrorCode, UsageError } from '../errors/usage-error.ts'
 
 const deniedCode = 'ERR_ACCESS_DENIED'
 /** No process has this many files open, so a call with it has no effect. */

@@ -1,5 +1,5 @@
 // Reads the memory of the process. On Linux, that needs a free file descriptor.
-import { isDescriptorShortage } from '../descriptor-shortage.ts'
+import { isDescriptorShortage } from '../errors/error-causes.ts'
 
 let lastBytes = 0
 

@@ -1,5 +1,5 @@
 // Warnings of code that runs both in Node and in browsers.
-import { deepenStacks } from '../stack-depth.ts'
+import { deepenStacks } from '../errors/stack-depth.ts'
 
 /** Emits a warning of the process, or writes to the console where there is no process. */
 export function warn(text: string): void {

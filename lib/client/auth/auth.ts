@@ -1,8 +1,10 @@
 // `db.auth`: users, roles, permissions and tokens of the cluster.
 //
 // A node hashes passwords and creates tokens: only their hashes are in the log and in backups.
+
+import { checkChoice, type Duration, rejectUnknownOptions } from '../../base/arguments.ts'
 import { equalBytes, isBytes } from '../../base/bytes.ts'
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors/errors.ts'
 import {
   type AuthChange,
   type AuthQuery,
@@ -15,13 +17,13 @@ import {
   readPermission
 } from '../../protocol/kv/auth.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { type Bounds, encodeKey, endOfPrefix, type Key, shownKey } from '../encoding.ts'
 import type { KvSessionClient } from '../kv-session-client.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
-import { type CallOptions, checkChoice, type Duration, knownOptions, rejectUnknownOptions } from '../options.ts'
+import { type CallOptions, knownOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
 import { readPackedList, readPackedText } from '../results.ts'
 import { rawNamespace, sendStoreQuery, storeCommand } from '../store-requests.ts'
+import { type Bounds, encodeKey, endOfPrefix, type Key, shownKey } from '../values/encoding.ts'
 
 /** A key, or keys with a prefix or between two bounds. */
 export interface PermissionKeys extends Bounds {

@@ -1,5 +1,5 @@
 // The login of a client, from its options.
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import { nodeOnlyNames } from '../options.ts'
 
 /** Either a token, or a user and a password; all null for none. */

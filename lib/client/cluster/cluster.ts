@@ -1,6 +1,7 @@
 // `db.cluster`: lists the members of the cluster and changes the membership.
 
-import { type Fate, StrettoError } from '../../base/errors.ts'
+import { parseCount, rejectUnknownOptions } from '../../base/arguments.ts'
+import { type Fate, StrettoError } from '../../base/errors/errors.ts'
 import {
   type AddressChange,
   type AdminRequest,
@@ -28,7 +29,7 @@ import type { Connection } from '../connection/connection.ts'
 import { CallRequest, type ClientContext, unexpectedReply } from '../connection/requests.ts'
 import { remainingMs } from '../core/timer-wheel.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
-import { type CallOptions, knownOptions, parseCount, rejectUnknownOptions } from '../options.ts'
+import { type CallOptions, knownOptions } from '../options.ts'
 import { readPackedText } from '../results.ts'
 
 /** Options of `db.cluster.addMember`. */

@@ -1,7 +1,9 @@
 // `db.cluster` of a key-value client: membership, and compaction of the store's history.
+
+import { parseCount, rejectUnknownOptions } from '../../base/arguments.ts'
 import type { KvSessionClient } from '../kv-session-client.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
-import { knownOptions, parseCount, rejectUnknownOptions, type WriteOptions } from '../options.ts'
+import { knownOptions, type WriteOptions } from '../options.ts'
 import { storeCommand } from '../store-requests.ts'
 import { Cluster } from './cluster.ts'
 

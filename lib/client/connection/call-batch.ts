@@ -1,5 +1,5 @@
 // Calls of one kind that share a request: reads, or writes. Each of them settles independently.
-import type { StrettoError } from '../../base/errors.ts'
+import type { StrettoError } from '../../base/errors/errors.ts'
 import { callCost } from '../../protocol/client.ts'
 import { PendingCall } from '../core/call.ts'
 import type { FlowControl } from '../core/flow-control.ts'

@@ -3,7 +3,7 @@
 import { alignedDelay } from '../../base/aligned-delay.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet, Closed } from '../../network/net.ts'
 import {
   clientFrameKind,

@@ -13,7 +13,7 @@
 // and leases mean nothing in another cluster, even if it answers at the same address. The only exception is the client
 // in the process of a node, as long as it has had no answer (`embedded/follow-own-node.ts`).
 import type { Cancel } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { Connection, type ConnectionOwner, type ConnectionParts } from './connection.ts'
 import { backOffMsMax, backOffMsMin, type Endpoint, type Endpoints } from './endpoints.ts'
 import { RedialSchedule } from './redial-schedule.ts'

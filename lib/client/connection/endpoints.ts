@@ -1,7 +1,7 @@
 // The endpoints of nodes: those that the caller gave and those that the cluster reports, each with its own back-off.
 import type { Env } from '../../base/env.ts'
-import { refuseInput, type StrettoError } from '../../base/errors.ts'
-import { quote } from '../../base/message-text.ts'
+import { refuseInput, type StrettoError } from '../../base/errors/errors.ts'
+import { quote } from '../../base/errors/message-text.ts'
 import type { Welcome } from '../../protocol/client.ts'
 
 export const backOffMsMin = 10

@@ -1,5 +1,5 @@
 // A wait inside the client, which ends like a request: at its deadline, by its signal, or when the client is closed.
-import type { Fate, StrettoError } from '../../base/errors.ts'
+import type { Fate, StrettoError } from '../../base/errors/errors.ts'
 import { CallRequest, type ClientContext } from './requests.ts'
 
 interface LocalWaitOptions {

@@ -1,7 +1,7 @@
 // The read of one key in a transaction: its entry, together with the comparisons that hold while it is unchanged.
 import type { PackedComparison } from '../../protocol/kv/commands.ts'
-import { fromBinaryString } from '../encoding.ts'
 import type { RawEntry } from '../store-requests.ts'
+import { fromBinaryString } from '../values/encoding.ts'
 
 export interface KeyRead {
   /** The full key, with one character for each byte. */

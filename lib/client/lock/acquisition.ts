@@ -6,7 +6,7 @@
 // left was revoked on purpose, and ends the call. `#mayRejoin` makes this decision.
 import type { Backlogs } from '../../base/backlog.ts'
 import type { Cancel, Env } from '../../base/env.ts'
-import { hasCode, StrettoError } from '../../base/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors/errors.ts'
 import { Delay } from '../connection/local-wait.ts'
 import type { ClientContext } from '../connection/requests.ts'
 import { addAbortListener, removeAbortListener } from '../core/call.ts'

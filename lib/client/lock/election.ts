@@ -1,8 +1,9 @@
 // Elections: candidates form a queue in the store. The first one leads, and all clients can observe it.
 
+import { rejectUnknownOptions } from '../../base/arguments.ts'
 import { endedByReturn } from '../core/queued-iterator.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
-import { knownOptions, type ReadOptions, rejectUnknownOptions } from '../options.ts'
+import { knownOptions, type ReadOptions } from '../options.ts'
 import type { Range } from '../read/range.ts'
 import type { Entry } from '../results.ts'
 import type { Watch } from '../watch/watch.ts'

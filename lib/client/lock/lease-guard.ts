@@ -1,8 +1,10 @@
 // The handle of a held lock, semaphore permit or leadership, which a lease guards.
+
+import type { Duration } from '../../base/arguments.ts'
+import { parseMs, rejectUnknownOptions } from '../../base/arguments.ts'
 import { ownCopy } from '../../base/bytes.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
-import type { Duration, FencingRef, WriteOptions } from '../options.ts'
-import { parseMs, rejectUnknownOptions } from '../options.ts'
+import type { FencingRef, WriteOptions } from '../options.ts'
 import { LazySignal } from './lazy-signal.ts'
 import type { AutoRenewedLease } from './lease.ts'
 import { lockLostError } from './wait-queue.ts'

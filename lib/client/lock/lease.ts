@@ -1,6 +1,6 @@
 // A lease that this client renews, with a signal that aborts before the lease can expire.
 import type { Env } from '../../base/env.ts'
-import { type ErrorCode, StrettoError } from '../../base/errors.ts'
+import { type ErrorCode, StrettoError } from '../../base/errors/errors.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { WriteOptions } from '../options.ts'
 import { LazySignal } from './lazy-signal.ts'

@@ -2,7 +2,7 @@
 // keeps its behaviour and warns. A warning names the call and the remedy, but no key or value, which may be secret.
 //
 // A client with `strict` refuses the two mistakes that can cost data: an undefined guard, and content that JSON drops.
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import { warn } from '../../base/process/warn.ts'
 
 /** The warnings of this process, by call. Whoever builds a text from input must limit their number. */

@@ -1,12 +1,14 @@
 // `db.quotas`: limits for the bytes and the number of the keys below a prefix.
-import { refuseInput } from '../../base/errors.ts'
+
+import { parseCount, rejectUnknownOptions } from '../../base/arguments.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import { quotaQueryOp, readQuotaState } from '../../protocol/kv/quotas.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { encodeBound, type Key, shownKey } from '../encoding.ts'
 import type { KvSessionClient } from '../kv-session-client.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
-import { type CallOptions, knownOptions, parseCount, rejectUnknownOptions } from '../options.ts'
+import { type CallOptions, knownOptions } from '../options.ts'
 import { sendStoreQuery, storeCommand } from '../store-requests.ts'
+import { encodeBound, type Key, shownKey } from '../values/encoding.ts'
 
 /** The limits of a quota. At least one must be given. */
 export interface QuotaLimits {

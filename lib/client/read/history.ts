@@ -1,9 +1,11 @@
 // `history`: the earlier changes of a key, as far as the nodes keep them.
+
+import { rejectUnknownOptions } from '../../base/arguments.ts'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
-import type { Key } from '../encoding.ts'
-import { type CallOptions, type GetOptions, knownOptions, rejectUnknownOptions } from '../options.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { type CallOptions, type GetOptions, knownOptions } from '../options.ts'
 import type { Entry, Reading } from '../results.ts'
+import type { Key } from '../values/encoding.ts'
 import type { Watch } from '../watch/watch.ts'
 import type { Change, WatchOptions } from '../watch/watch-options.ts'
 import { whileAvailable } from '../watch/while-available.ts'

@@ -1,8 +1,9 @@
 // Lists the keys below a prefix like the files of a directory, without reading what is in the subfolders.
-import { boundAfter, encodeBound, encodeKey, endOfPrefix, type Key } from '../encoding.ts'
+
 import type { GetOptions } from '../options.ts'
 import type { Entry } from '../results.ts'
 import type { Store } from '../store.ts'
+import { boundAfter, encodeBound, encodeKey, endOfPrefix, type Key } from '../values/encoding.ts'
 
 interface TreeFolder {
   readonly kind: 'folder'

@@ -1,7 +1,8 @@
 // Pages of a range. A cursor is the last key of a page in base64url, so that it can be part of a URL.
 import { compareBytes } from '../../base/bytes.ts'
-import { refuseInput, withReason } from '../../base/errors.ts'
+import { refuseInput, withReason } from '../../base/errors/errors.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
+import type { Entry } from '../results.ts'
 import {
   boundAfter,
   checkKeyLength,
@@ -10,8 +11,7 @@ import {
   type Key,
   type Namespace,
   toBinaryString
-} from '../encoding.ts'
-import type { Entry } from '../results.ts'
+} from '../values/encoding.ts'
 
 /** The result of `page`. */
 export interface Page<V> {

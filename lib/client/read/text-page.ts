@@ -2,7 +2,7 @@
 // characters, so each call decodes many keys.
 import { keyBytesMax } from '../../protocol/kv/fields.ts'
 import { EntryReader, type EntryWithKey } from '../../protocol/kv/read-page.ts'
-import { decodeText, type ReceivedKey } from '../encoding.ts'
+import { decodeText, type ReceivedKey } from '../values/encoding.ts'
 
 interface TextPage {
   readonly revision: number

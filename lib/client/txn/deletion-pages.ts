@@ -1,12 +1,12 @@
 // Divides the keys of a paged deletion into commands, by the bytes of the keys and the index entries of their records.
 
-import { hasCode } from '../../base/errors.ts'
+import { hasCode } from '../../base/errors/errors.ts'
 import { touchedBytesMax } from '../../protocol/kv/commands.ts'
 import { endOfPattern, keysPerRecordMax, readDefinition } from '../../protocol/kv/indexes/definition.ts'
-import { toBinaryString } from '../encoding.ts'
 import type { CallOptions } from '../options.ts'
 import type { SessionClient } from '../session-client.ts'
 import { readIndexStatuses } from '../store-requests.ts'
+import { toBinaryString } from '../values/encoding.ts'
 
 /**
  * Keys per page, and their bytes: far below the limits of one command, so that keys added meanwhile do not exceed them.

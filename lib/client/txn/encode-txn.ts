@@ -1,7 +1,7 @@
 // Encodes transactions, checks their size, and decodes their responses.
 
 import { isBytes } from '../../base/bytes.ts'
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors/errors.ts'
 import { hasEffect } from '../../protocol/kv/command-effects.ts'
 import {
   type PackedComparison,
@@ -13,8 +13,8 @@ import {
 } from '../../protocol/kv/commands.ts'
 import { checkLeastSize, type KeyRange } from '../../protocol/kv/fields.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import type { Namespace } from '../encoding.ts'
 import { numberOf, readPackedList } from '../results.ts'
+import type { Namespace } from '../values/encoding.ts'
 import { commandBytesMax } from '../write/write-batch.ts'
 
 export interface PackableCompare {

@@ -1,10 +1,11 @@
 // Builds the commands that change an integer: increment, minimum and maximum.
+
+import { checkNumber, type Duration } from '../../base/arguments.ts'
 import type { NumberCommand, TxnCommand } from '../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { encodeText, type Key, type Namespace } from '../encoding.ts'
-import { checkNumber, type Duration } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
 import { numberOf } from '../results.ts'
+import { encodeText, type Key, type Namespace } from '../values/encoding.ts'
 import { responsesOf } from './encode-txn.ts'
 
 /** The key of a counter. In a namespace whose values cannot be numbers, no key has this type. */

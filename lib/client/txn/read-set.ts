@@ -6,8 +6,8 @@ import { assert } from '../../base/assert.ts'
 import { isBytes } from '../../base/bytes.ts'
 import type { PackedComparison } from '../../protocol/kv/commands.ts'
 import type { KeyRead } from '../contention/key-read.ts'
-import { toBinaryString } from '../encoding.ts'
 import type { RawEntry } from '../store-requests.ts'
+import { toBinaryString } from '../values/encoding.ts'
 
 /** The reads of one run. Keys have their full names, with one character for each byte. */
 export class ReadSet {

@@ -1,7 +1,7 @@
 // The events that an application's state machine publishes, delivered in order and once each, even across reconnects.
 import { declareAccounts } from '../../base/accounts.ts'
 import { isBytes } from '../../base/bytes.ts'
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors/errors.ts'
 import { clientFrameKind } from '../../protocol/client.ts'
 import { pack, unpack } from '../../protocol/msgpack.ts'
 import { readEvents, readProgress, writeWatch } from '../../protocol/watch.ts'

@@ -1,8 +1,8 @@
 // Reads what has happened in a range of keys between an earlier revision and now.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
 import type { Client } from '../client.ts'
-import { encodeText, toBinaryString } from '../encoding.ts'
+import { encodeText, toBinaryString } from '../values/encoding.ts'
 import { whileAvailable } from './while-available.ts'
 
 export interface ReplayedChange {

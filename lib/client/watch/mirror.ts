@@ -1,10 +1,10 @@
 // A local copy of a key range, in key order. A watch keeps it up to date, also across reconnects and compacted history.
 import { compareBytes } from '../../base/bytes.ts'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
-import { encodeText } from '../encoding.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { Entry } from '../results.ts'
+import { encodeText } from '../values/encoding.ts'
 import type { Watch } from './watch.ts'
 import { type Batch, type Change, rollbackRevision } from './watch-options.ts'
 

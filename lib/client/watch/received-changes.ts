@@ -1,6 +1,6 @@
 // The changes of one revision, as a connection delivers them: what is the same for several watches is computed once.
 import { costOfChange, type EntryChange as WireChange } from '../../protocol/kv/watches.ts'
-import type { Namespace } from '../encoding.ts'
+import type { Namespace } from '../values/encoding.ts'
 import { type Change, decodeChange, decodeChangeOrSkip, type WatchSettings } from './watch-options.ts'
 
 /** The changes of one revision, which are decoded when a watch takes them. */

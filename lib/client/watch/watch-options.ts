@@ -1,13 +1,14 @@
 // The options and events of watches.
 
+import { type Duration, parseCount, parseMs, rejectUnknownOptions } from '../../base/arguments.ts'
 import { compareBytes } from '../../base/bytes.ts'
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors/errors.ts'
 import type { ObservedResult } from '../../protocol/kv/watches.ts'
 import { changeKind, keyAfter, type EntryChange as WireChange } from '../../protocol/kv/watches.ts'
-import { type Bounds, type Key, type Namespace, UndecodableValue, undecodableError } from '../encoding.ts'
-import { type Duration, knownOptions, parseCount, parseMs, rejectUnknownOptions, skipsUndecodable } from '../options.ts'
-import type { HiddenRangeOf } from '../reserved-keys.ts'
+import { knownOptions, skipsUndecodable } from '../options.ts'
 import { type Entry, toClientEntry, withoutValue } from '../results.ts'
+import { type Bounds, type Key, type Namespace, UndecodableValue, undecodableError } from '../values/encoding.ts'
+import type { HiddenRangeOf } from '../values/reserved-keys.ts'
 
 /** One key, or a range of keys as in `range`. */
 export interface WatchOptions extends Bounds {

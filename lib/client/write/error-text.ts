@@ -1,15 +1,15 @@
 // Error messages for commands that the state machine rejected, with the key, lease or limit concerned.
 import { isBytes } from '../../base/bytes.ts'
-import type { ErrorCode } from '../../base/errors.ts'
-import { quote, shorten } from '../../base/message-text.ts'
+import type { ErrorCode } from '../../base/errors/errors.ts'
+import { quote, shorten } from '../../base/errors/message-text.ts'
 import { effectOfNumber } from '../../protocol/kv/command-effects.ts'
 import { commandOp, targets, touchedBytesMax, touchedKeysMax } from '../../protocol/kv/commands.ts'
 import { valueBytesMax } from '../../protocol/kv/fields.ts'
 import { readEntry } from '../../protocol/kv/queries.ts'
 import { quotaUnits } from '../../protocol/kv/quotas.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { decodeText } from '../encoding.ts'
 import { unpackResult } from '../results.ts'
+import { decodeText } from '../values/encoding.ts'
 
 /** The result of a rejected command. */
 interface CommandFailure {

@@ -5,7 +5,7 @@
 // half for its round trip and its retries.
 import type { Cancel, Env } from '../../base/env.ts'
 import type { ClientContext } from '../connection/requests.ts'
-import type { WriteObstacle } from '../encoding.ts'
+import type { WriteObstacle } from '../values/encoding.ts'
 import type { PendingWrite, WriteTerms } from './write-batch.ts'
 
 const reviewEveryMs = 25

@@ -1,7 +1,9 @@
 // The option `notAfter` of a call that writes only after reads, waits or other attempts.
+
+import { parseMs } from '../../base/arguments.ts'
 import type { Env } from '../../base/env.ts'
 import { timeoutError } from '../connection/retry-policy.ts'
-import { parseMs, type WriteOptions } from '../options.ts'
+import type { WriteOptions } from '../options.ts'
 
 /** Counts from the call, because each write of the call would otherwise begin the whole time again. */
 export class NotAfter {

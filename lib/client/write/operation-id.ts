@@ -1,6 +1,6 @@
 // The id of a write for `resolve`, which other processes and later releases can also call: SESSION[-CONDITION]-SERIAL.
 import { fromHex } from '../../base/bytes.ts'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import type { ResultDecoder } from './result-decoders.ts'
 import { isSuccessCondition, type SuccessCondition } from './success-condition.ts'
 

@@ -1,8 +1,8 @@
 // Decodes the responses of commands to the results of calls.
 import { isBytes } from '../../base/bytes.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import type { Namespace } from '../encoding.ts'
 import { type AppliedResult, decodeEntryOrNull, numberOf, type PutResult, unpackResult } from '../results.ts'
+import type { Namespace } from '../values/encoding.ts'
 
 /**
  * Decodes the result of an applied command. `answer` is null if the response holds only the revision, or got lost and

@@ -1,8 +1,8 @@
 // Explains a write that an index has refused which the application does not declare. Such an index outlasts the release
 // that has added it, so nothing in the application's code leads to the cause.
-import { type ErrorDetails, StrettoError } from '../../base/errors.ts'
+import { type ErrorDetails, StrettoError } from '../../base/errors/errors.ts'
 import type { ClientContext } from '../connection/requests.ts'
-import { binary, type Namespace, pooledBinary } from '../encoding.ts'
+import { binary, type Namespace, pooledBinary } from '../values/encoding.ts'
 
 /** Only the text of a refusal has the id, because released clients take all further parts of its answer for fields. */
 const refusingIndexPattern = /^.* index (\d+) \(/

@@ -2,7 +2,7 @@
 //
 // Such a call may report that it is not applied only if none of its writes is, whatever the one that has failed says.
 // And `resolve` knows only single writes, so the error has an operation id only if that write is the whole call.
-import { type ErrorDetails, StrettoError } from '../../base/errors.ts'
+import { type ErrorDetails, StrettoError } from '../../base/errors/errors.ts'
 import { abortReason, addAbortListener, removeAbortListener } from '../core/call.ts'
 
 /** Counts what the writes of one call have changed. */

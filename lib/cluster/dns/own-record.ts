@@ -4,10 +4,10 @@
 // that is not listed uses the local address from which it reaches the listed nodes, and joins them.
 import { isIP } from 'node:net'
 import type { Env } from '../../base/env.ts'
-import { isError } from '../../base/errors.ts'
+import { isError } from '../../base/errors/errors.ts'
+import { errorText, UsageError, usageError } from '../../base/errors/usage-error.ts'
 import { realEnv } from '../../base/process/real-env.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { errorText, UsageError, usageError } from '../../base/usage-error.ts'
 import { isWildcard, parseAddress } from '../../options/address.ts'
 import { type DnsCluster } from '../../options/dns-cluster.ts'
 import type { NodeId } from '../../raft/types.ts'

@@ -6,7 +6,7 @@ import { promises as dns, type RecordWithTtl, type SrvRecord } from 'node:dns'
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { hostname } from 'node:os'
-import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
+import { isDescriptorShortage } from '../../base/errors/error-causes.ts'
 
 /** The part of a resolver of `node:dns` that is used, and the files of its machine as they are now. */
 export interface DnsResolver {

@@ -7,7 +7,7 @@
 //
 // A lone node announces its claim before it asks. Of two that start together, at least one therefore sees the other.
 // The weaker one refuses, and the stronger one waits for that, because the weaker one may already have decided.
-import { type OptionText, optionText } from '../../base/option-text.ts'
+import { type OptionText, optionText } from '../../base/errors/option-text.ts'
 import { type ClusterClaim, claimRank } from '../../protocol/client.ts'
 import { type Membership, memberKey, type NodeId } from '../../raft/types.ts'
 import type { Metadata } from '../../storage/log/metadata/format.ts'

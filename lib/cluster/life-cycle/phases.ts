@@ -21,10 +21,9 @@
 
 import { BackupTakenError, clusterEndedError } from '../../backup/lease/backup-vacancy.ts'
 import { AssertionError } from '../../base/assert.ts'
-import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
-import { isDiskFull } from '../../base/disk-full.ts'
-import { StrettoError } from '../../base/errors.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { isDescriptorShortage, isDiskFull } from '../../base/errors/error-causes.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { vanishedError } from '../../node/run/present-files.ts'
 import { stoppingReason } from '../../node/status.ts'
 import { OpenError } from '../../storage/log/errors.ts'

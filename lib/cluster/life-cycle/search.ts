@@ -3,7 +3,7 @@
 
 import type { BackupVacancy } from '../../backup/lease/backup-vacancy.ts'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { markOf } from '../../base/machine-mark.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { toPromise } from '../../base/process/to-promise.ts'

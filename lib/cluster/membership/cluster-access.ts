@@ -1,6 +1,6 @@
 // A node as a client of other nodes: it asks which cluster they belong to, and proves its identity in its requests.
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { type MachineMark, machineMismatch, markOf } from '../../base/machine-mark.ts'
 import type { MachineClient } from '../../client/machine-client.ts'
 import type { ClientNet } from '../../network/net.ts'

@@ -2,8 +2,8 @@
 // certificate. Such a node is admitted immediately; any other waits until an operator adds it.
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { StrettoError } from '../../base/errors.ts'
-import { optionError, optionText } from '../../base/option-text.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { optionError, optionText } from '../../base/errors/option-text.ts'
 import { isIssuedTo } from '../../network/tls/identity.ts'
 import { isLoopback, parseAddress } from '../../options/address.ts'
 import type { ServerOptions } from '../../options/options.ts'

@@ -1,6 +1,6 @@
 // Leadership transfer on request: validates it and observes its outcome.
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Status } from '../../raft/interface.ts'
 import { type Membership, nodeIdOf } from '../../raft/types.ts'
 import { latestMember } from './target-membership.ts'

@@ -1,5 +1,5 @@
 // The query of an operator. Unlike that of a collection, it never declares its index, and never waits for a build.
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors/errors.ts'
 import { sendStoreQuery } from '../../client/store-requests.ts'
 import {
   foreignCursorText,

@@ -3,9 +3,9 @@
 // The cluster does not know the types of fields, so the rule is fixed: a JSON number, boolean, null or string is that
 // value, and any other text is a string. `stringReadings` lets a caller find out whether `5` may have meant `"5"`.
 import { isBytes } from '../../base/bytes.ts'
-import { quote } from '../../base/message-text.ts'
-import { UsageError } from '../../base/usage-error.ts'
-import { encodeText } from '../../client/encoding.ts'
+import { quote } from '../../base/errors/message-text.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
+import { encodeText } from '../../client/values/encoding.ts'
 import type { IndexBound } from '../../protocol/kv/indexes/bounds.ts'
 import type { FieldValue, IndexDefinition } from '../../protocol/kv/indexes/definition.ts'
 import type { IndexQuery } from '../../protocol/kv/indexes/query.ts'

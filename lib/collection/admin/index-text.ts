@@ -1,8 +1,8 @@
 // Describes indexes for operators. The names of a program are not stored, so an index is known by its definition.
 import { isBytes } from '../../base/bytes.ts'
-import { formatDuration } from '../../base/duration-text.ts'
-import { quote } from '../../base/message-text.ts'
-import { decodeText } from '../../client/encoding.ts'
+import { quote } from '../../base/errors/message-text.ts'
+import { formatDuration } from '../../base/text/duration-text.ts'
+import { decodeText } from '../../client/values/encoding.ts'
 import { redeclareAfterMs } from '../../protocol/kv/indexes/commands.ts'
 import type { FieldValue, IndexDefinition, IndexField } from '../../protocol/kv/indexes/definition.ts'
 import type { IndexStatus } from '../../protocol/kv/indexes/inspection.ts'

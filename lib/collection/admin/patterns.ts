@@ -1,6 +1,6 @@
 // The patterns of a definition: which keys they match, and how an operator reads them.
 
-import { shownKey, toBinaryString } from '../../client/encoding.ts'
+import { shownKey, toBinaryString } from '../../client/values/encoding.ts'
 import { restAfter } from '../definition/pattern.ts'
 
 type Pattern = readonly Uint8Array[]

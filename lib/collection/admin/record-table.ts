@@ -1,6 +1,6 @@
 // Lays out JSON records as a table, with their fields as columns.
-import { shorten } from '../../base/message-text.ts'
-import { decodeText, shownKey } from '../../client/encoding.ts'
+import { shorten } from '../../base/errors/message-text.ts'
+import { decodeText, shownKey } from '../../client/values/encoding.ts'
 import type { IndexField } from '../../protocol/kv/indexes/definition.ts'
 
 /** Records can be maps, in which every record has names of its own. */

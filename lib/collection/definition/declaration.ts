@@ -2,11 +2,11 @@
 // so this belongs to the client and the definition, and not to a collection.
 
 import { equalBytes } from '../../base/bytes.ts'
-import type { StrettoError } from '../../base/errors.ts'
+import type { StrettoError } from '../../base/errors/errors.ts'
 import { nowWithSleep } from '../../client/core/timer-wheel.ts'
-import { toBinaryString } from '../../client/encoding.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import { readIndexStatuses } from '../../client/store-requests.ts'
+import { toBinaryString } from '../../client/values/encoding.ts'
 import { decodeNumberValue } from '../../client/write/result-decoders.ts'
 import { packIndexCommand, redeclareAfterMs, stepWorkDefault } from '../../protocol/kv/indexes/commands.ts'
 import type { IndexStatus } from '../../protocol/kv/indexes/inspection.ts'

@@ -1,8 +1,8 @@
 // Divides the option `pattern` into the part that matches the prefix of a collection, and the part for its keys.
 import { concatBytes } from '../../base/bytes.ts'
-import { refuseInput } from '../../base/errors.ts'
-import { quote } from '../../base/message-text.ts'
-import { decodeText, encodeBound, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
+import { quote } from '../../base/errors/message-text.ts'
+import { decodeText, encodeBound, fromBinaryString, toBinaryString } from '../../client/values/encoding.ts'
 import type { IndexDefinition } from '../../protocol/kv/indexes/definition.ts'
 
 type DividedPattern = Pick<IndexDefinition, 'namespacePattern' | 'keyPattern'>

@@ -1,6 +1,6 @@
 // Validates the values that programs give for fields. They may come from the body of a request.
-import { refuseInput } from '../../base/errors.ts'
-import { utf8 } from '../../client/encoding.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
+import { utf8 } from '../../client/values/encoding.ts'
 import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
 
 /** `subject` names the value in a message. @throws StrettoError BAD_REQUEST, TOO_LARGE */

@@ -6,11 +6,11 @@
 //
 // Any beginning of that list can be deleted alone. So the walk and the writes each stop when their time is over.
 import type { Env } from '../../base/env.ts'
-import { refuseInput } from '../../base/errors.ts'
-import { quote } from '../../base/message-text.ts'
-import { decodeText, type Key, toBinaryString } from '../../client/encoding.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
+import { quote } from '../../base/errors/message-text.ts'
 import type { Entry } from '../../client/results.ts'
 import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
+import { decodeText, type Key, toBinaryString } from '../../client/values/encoding.ts'
 import { type DeletionRule, type Matching, parseDependants } from './matching.ts'
 
 /**

@@ -1,7 +1,8 @@
 // Describes the dependants of a record for `deleteWith`. Its values may come from the body of a request, so it refuses
 // everything that could select the records of another parent.
-import { refuseInput } from '../../base/errors.ts'
-import { checkFunction, rejectUnknownOptions } from '../../client/options.ts'
+
+import { checkFunction, rejectUnknownOptions } from '../../base/arguments.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import type { Entry } from '../../client/results.ts'
 import type { Transaction, TransactionParticipant } from '../../client/txn/optimistic-txn.ts'
 import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'

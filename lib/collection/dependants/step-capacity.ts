@@ -2,7 +2,7 @@
 //
 // A call makes progress whenever a step of one record would commit. So whatever stops a larger step makes the next one
 // smaller, down to one record. Steps grow again as they succeed, so that a passing slowness costs little.
-import { hasCode, type StrettoError } from '../../base/errors.ts'
+import { hasCode, type StrettoError } from '../../base/errors/errors.ts'
 
 const recordsMax = 500
 /** The second run reserves what it reads, and the third its whole collections. Only plain writes can fail both. */

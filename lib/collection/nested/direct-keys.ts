@@ -1,7 +1,7 @@
 // The keys of a collection with `nested: false`. Nodes leave nested keys out of its indexes and counts, but know
 // nothing of the option in other calls. So the client drops them from what it reads, and deletes a range key by key.
-import { endOfPrefix, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
-import type { HiddenRangeOf, NestedRangeOf } from '../../client/reserved-keys.ts'
+import { endOfPrefix, fromBinaryString, toBinaryString } from '../../client/values/encoding.ts'
+import type { HiddenRangeOf, NestedRangeOf } from '../../client/values/reserved-keys.ts'
 import { restAfter } from '../definition/pattern.ts'
 
 /** Returns the function that finds the keys below one record, such as all that begin with `users/1/`. */

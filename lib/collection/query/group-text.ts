@@ -1,7 +1,7 @@
 // Converts the strings of groups. A record can hold half of a surrogate pair, for example in a title that was cut in an
 // emoji. An index encodes it like any other code point, which UTF-8 forbids. The value of a group has to keep it, or
 // `after` would skip other groups or repeat this one forever.
-import { decodeText, encodeText, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
+import { decodeText, encodeText, fromBinaryString, toBinaryString } from '../../client/values/encoding.ts'
 
 export function decodeGroupText(bytes: Uint8Array): string {
   const text = decodeText(bytes)

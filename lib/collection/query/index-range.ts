@@ -1,9 +1,9 @@
 // Streams the records of a query at one revision. It asks for the next ones when the consumer has taken all others.
 import { PagedIterator } from '../../client/core/queued-iterator.ts'
-import type { Key } from '../../client/encoding.ts'
 import { checkArgumentsOf } from '../../client/mistakes/ignored-arguments.ts'
 import type { Range } from '../../client/read/range.ts'
 import type { Entry } from '../../client/results.ts'
+import type { Key } from '../../client/values/encoding.ts'
 import { decodeRecords } from './decode-result.ts'
 import type { IndexReadOptions } from './query-options.ts'
 import type { IndexSelection, QueryTarget } from './selection.ts'

@@ -4,7 +4,7 @@
 // Only the node decides what matches. This filter knows no paths: it rules a record out only if a value of the query
 // occurs nowhere in it, in any letter case.
 import { isBytes } from '../../base/bytes.ts'
-import { decodeText } from '../../client/encoding.ts'
+import { decodeText } from '../../client/values/encoding.ts'
 import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
 import type { ParsedIndex } from '../definition/parse-indexes.ts'
 

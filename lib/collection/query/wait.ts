@@ -1,5 +1,5 @@
 // Waits that end like any call of a client: at a deadline, by a signal, or when the client closes.
-import type { StrettoError } from '../../base/errors.ts'
+import type { StrettoError } from '../../base/errors/errors.ts'
 import { LocalWait } from '../../client/connection/local-wait.ts'
 import type { ClientContext } from '../../client/connection/requests.ts'
 

@@ -2,7 +2,7 @@
 // client uses this to warn of a record that it reads differently, and to prove that a write keeps its unique values or
 // its reference to a parent.
 import { isBytes } from '../../base/bytes.ts'
-import { decodeText, json } from '../../client/encoding.ts'
+import { decodeText, json } from '../../client/values/encoding.ts'
 import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
 import { parseInstant } from '../../protocol/kv/indexes/instant.ts'
 import type { NamedField, ParsedIndex } from '../definition/parse-indexes.ts'

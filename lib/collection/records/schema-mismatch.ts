@@ -4,8 +4,8 @@
 // wrong results, and no node can know it. So the client compares both in each record that it decodes. Usually they are
 // identical, which costs a few property lookups.
 import { concatBytes } from '../../base/bytes.ts'
-import { quote, quoteWhole } from '../../base/message-text.ts'
-import { decodeText, encodeText, json, type Namespace } from '../../client/encoding.ts'
+import { quote, quoteWhole } from '../../base/errors/message-text.ts'
+import { decodeText, encodeText, json, type Namespace } from '../../client/values/encoding.ts'
 import { hasInstantForm, instantFormsText, parseInstant } from '../../protocol/kv/indexes/instant.ts'
 import type { NamedField, ParsedIndex } from '../definition/parse-indexes.ts'
 import { matchesKey, type Patterns } from '../definition/pattern.ts'

@@ -1,9 +1,9 @@
 // Proves that a write cannot store a duplicate, without the help of the unique index.
 import { isBytes } from '../../base/bytes.ts'
-import { hasCode } from '../../base/errors.ts'
-import { fromBinaryString } from '../../client/encoding.ts'
+import { hasCode } from '../../base/errors/errors.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import { sendStoreQuery } from '../../client/store-requests.ts'
+import { fromBinaryString } from '../../client/values/encoding.ts'
 import { packGet, readEntry, type StoredEntry } from '../../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { ParsedIndex } from '../definition/parse-indexes.ts'

@@ -1,6 +1,6 @@
 // Finds the values that a packed command may store, and what its conditions say about the values that they replace.
-import { toBinaryString } from '../../client/encoding.ts'
-import { reservedRangeOf } from '../../client/reserved-keys.ts'
+import { toBinaryString } from '../../client/values/encoding.ts'
+import { reservedRangeOf } from '../../client/values/reserved-keys.ts'
 import { effectOfNumber, storesValue } from '../../protocol/kv/command-effects.ts'
 import { relations, targets } from '../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'

@@ -1,8 +1,8 @@
 // The members with their present state, the failures that the cluster survives, and changes of the membership.
 import { useState } from 'preact/hooks'
-import { formatDuration } from '../../base/duration-text.ts'
-import { formatSize } from '../../base/size-text.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
+import { formatDuration } from '../../base/text/duration-text.ts'
+import { formatSize } from '../../base/text/size-text.ts'
 import type { PlannedChange } from '../../client/cluster/cluster.ts'
 import { Fact } from '../elements/components.tsx'
 import { formatNumber } from '../elements/format.ts'

@@ -1,7 +1,7 @@
 // Combines what the leader knows of each member with the status that the member itself reports.
 
-import { formatDuration } from '../../base/duration-text.ts'
-import { formatSize } from '../../base/size-text.ts'
+import { formatDuration } from '../../base/text/duration-text.ts'
+import { formatSize } from '../../base/text/size-text.ts'
 import type { Client } from '../../client/client.ts'
 import {
   backupText,

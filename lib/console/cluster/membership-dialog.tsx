@@ -1,6 +1,6 @@
 // Shows the plan and the risks of a membership change before it is made.
 import { useEffect, useState } from 'preact/hooks'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import type { PlannedChange } from '../../client/cluster/cluster.ts'
 import type { Plan } from '../../protocol/admin.ts'
 import { Dialog, Fault, Table } from '../elements/components.tsx'

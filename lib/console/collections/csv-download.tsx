@@ -1,7 +1,7 @@
 // The button that saves all records of the table's result as CSV.
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { errorText } from '../../base/usage-error.ts'
-import { decodeText } from '../../client/encoding.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
+import { decodeText } from '../../client/values/encoding.ts'
 import { namespaceOfPrefix } from '../../export/columns.ts'
 import { CsvWriter } from '../../export/row-writer.ts'
 import { type TableRecord, tableRecordOf } from '../../export/table-record.ts'

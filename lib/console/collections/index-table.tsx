@@ -1,7 +1,7 @@
 // The indexes of one collection with their state, size and last use. It also drops and rebuilds them.
 import { useState } from 'preact/hooks'
-import { formatSize } from '../../base/size-text.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
+import { formatSize } from '../../base/text/size-text.ts'
 import {
   type AdminStore,
   countBuildKeys,

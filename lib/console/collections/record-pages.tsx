@@ -1,5 +1,5 @@
 // Shows records as a table, page by page.
-import { shownKey } from '../../client/encoding.ts'
+import { shownKey } from '../../client/values/encoding.ts'
 import { Button, Fault, Table } from '../elements/components.tsx'
 import { countText, visibleText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'

@@ -1,6 +1,6 @@
 // Reads a page or all records of a table, in the order of an index or of the keys.
 import { concatBytes } from '../../base/bytes.ts'
-import { encodeKey, encodeText, endOfPrefix, toBinaryString } from '../../client/encoding.ts'
+import { encodeKey, encodeText, endOfPrefix, toBinaryString } from '../../client/values/encoding.ts'
 import { type AdminQuery, findStringReading, queryIndex } from '../../collection/admin/admin-query.ts'
 import { filterText, type TextFilter } from '../../collection/admin/filter.ts'
 import type { AdminStore } from '../../collection/admin/index-admin.ts'

@@ -1,5 +1,5 @@
 // The records of a collection as a table, sorted and filtered by one of its indexes.
-import { encodeText } from '../../client/encoding.ts'
+import { encodeText } from '../../client/values/encoding.ts'
 import type { AdminStore, ListedIndex } from '../../collection/admin/index-admin.ts'
 import { definitionText, fieldName } from '../../collection/admin/index-text.ts'
 import { matchesExactly } from '../../collection/admin/patterns.ts'

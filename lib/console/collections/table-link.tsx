@@ -1,5 +1,5 @@
 // Leads from a folder of keys to the table of its records. The table of a collection can also sort and filter.
-import { encodeText } from '../../client/encoding.ts'
+import { encodeText } from '../../client/values/encoding.ts'
 import { type AdminStore, listIndexes } from '../../collection/admin/index-admin.ts'
 import { collectionText } from '../../collection/admin/index-text.ts'
 import { matchesExactly } from '../../collection/admin/patterns.ts'

@@ -1,7 +1,7 @@
 // Formats values for people.
 
-import { formatText, terminalControl } from '../../base/pasted-value.ts'
-import { formatSize } from '../../base/size-text.ts'
+import { formatText, terminalControl } from '../../base/text/pasted-value.ts'
+import { formatSize } from '../../base/text/size-text.ts'
 
 export function formatNumber(value: number): string {
   return value.toLocaleString('en')

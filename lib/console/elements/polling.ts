@@ -1,6 +1,6 @@
 // Hooks that load data and refresh them while the page is visible.
 import { useEffect, useState } from 'preact/hooks'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 
 interface Loaded<T> {
   /** The latest result, also after a later failure. */

@@ -1,6 +1,6 @@
 // The earlier values of an entry, compared with the current one, and restored on request.
 import { useState } from 'preact/hooks'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import type { Change, Entry } from '../../client/client.ts'
 import { Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf, textOrNull } from '../elements/format.ts'

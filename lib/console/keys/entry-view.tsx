@@ -1,8 +1,8 @@
 // One entry: its value, edited with compare-and-set, its history, and its lease.
 import { useEffect, useState } from 'preact/hooks'
-import { formatDuration } from '../../base/duration-text.ts'
-import { formatSize } from '../../base/size-text.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
+import { formatDuration } from '../../base/text/duration-text.ts'
+import { formatSize } from '../../base/text/size-text.ts'
 import { StrettoError } from '../../client/browser.ts'
 import type { Entry } from '../../client/client.ts'
 import { Fact, Fault } from '../elements/components.tsx'

@@ -1,6 +1,6 @@
 // One key in a list, with the beginning of its value.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { formatNumber, previewOf, visibleText } from '../elements/format.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { displayKey, keyLabel, type StoredKey, toPath } from './key-path.ts'

@@ -1,7 +1,7 @@
 // Browses the keys by prefix, searches them, and shows changes as they happen.
 
 import { useEffect, useState } from 'preact/hooks'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
 import { TableLink } from '../collections/table-link.tsx'
 import { Fault } from '../elements/components.tsx'

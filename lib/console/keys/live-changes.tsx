@@ -1,6 +1,6 @@
 // The latest changes below a prefix, as they happen.
 import { useEffect, useState } from 'preact/hooks'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import type { Change } from '../../client/client.ts'
 import { Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf } from '../elements/format.ts'

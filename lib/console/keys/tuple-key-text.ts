@@ -3,7 +3,7 @@
 // A key does not record the types of its parts: a date is stored as its milliseconds, and `{ descending: 4 }` as -4.
 // So this file chooses the most likely reading, under one rule: `tupleKey` builds exactly the stored key from the parts
 // that are shown. So `keyOfTupleText` can turn the text back into the key.
-import { type KeyPart, tupleKey } from '../../client/tuple-key.ts'
+import { type KeyPart, tupleKey } from '../../client/values/tuple-key.ts'
 
 /** Whole numbers in this range are shown as dates, because few other numbers in a key are this large. */
 const dateMsMin = Date.UTC(2000, 0)

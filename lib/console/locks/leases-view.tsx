@@ -1,7 +1,7 @@
 // The leases with their remaining time and their keys.
 import { useMemo, useState } from 'preact/hooks'
-import { formatDuration } from '../../base/duration-text.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
+import { formatDuration } from '../../base/text/duration-text.ts'
 import type { LeaseInfo } from '../../client/client.ts'
 import { countText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'

@@ -1,6 +1,6 @@
 // Locks, semaphores and elections, with who holds them and who waits.
 import { useState } from 'preact/hooks'
-import { formatDuration } from '../../base/duration-text.ts'
+import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatHolder } from '../../client/lock/holder.ts'
 import { NamespaceInput } from '../elements/components.tsx'
 import { previewOf } from '../elements/format.ts'

@@ -1,7 +1,7 @@
 // One page of the rows or tasks of a name. The cursor is a part of the address, so that the back button keeps it.
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import { shorten } from '../../base/message-text.ts'
+import { shorten } from '../../base/errors/message-text.ts'
 import type { ListingPage, ListingRequest } from '../../machine/administration.ts'
 import type { RowKey } from '../../machine/definition.ts'
 import { Button, Dialog, Fault, Table } from '../elements/components.tsx'

@@ -1,6 +1,6 @@
 // Collects the traffic of all nodes, and adds it up.
 
-import { textOfThrown } from '../../base/message-text.ts'
+import { textOfThrown } from '../../base/errors/message-text.ts'
 import type { HotKeysReport } from '../../server/clients/hot-keys.ts'
 import type { SlowLine } from '../../server/clients/slow-log.ts'
 import type { OperationTraffic, TrafficReport, TrafficSample } from '../../server/clients/traffic-history.ts'

@@ -1,7 +1,7 @@
 // Operations and their latency in the last hour, slow requests, and the most active clients and keys.
 import { useMemo, useState } from 'preact/hooks'
-import { formatDuration } from '../../base/duration-text.ts'
-import { formatSize } from '../../base/size-text.ts'
+import { formatDuration } from '../../base/text/duration-text.ts'
+import { formatSize } from '../../base/text/size-text.ts'
 import { Table } from '../elements/components.tsx'
 import { formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'

@@ -1,6 +1,6 @@
 // The program of the worker thread that runs the node of `startStore`. `node-thread.ts` is its counterpart.
 import { workerData } from 'node:worker_threads'
-import { respell } from '../../base/option-text.ts'
+import { respell } from '../../base/errors/option-text.ts'
 import type { OwnThreadData } from '../../base/process/own-thread.ts'
 import { realEnv } from '../../base/process/real-env.ts'
 import { threadResolver } from '../../network/dns/dial-lookup.ts'

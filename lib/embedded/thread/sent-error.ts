@@ -1,6 +1,6 @@
 // Carries errors between threads. An error that passes through a port loses its class and properties such as `code`.
-import { isError, StrettoError } from '../../base/errors.ts'
-import { UsageError } from '../../base/usage-error.ts'
+import { isError, StrettoError } from '../../base/errors/errors.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 
 /** The classes that are preserved. The first match is used, so subclasses come before their base classes. */

@@ -7,9 +7,9 @@
 // gives up after the same number of faults as the node would (`countFault`).
 import { EventEmitter } from 'node:events'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { createGuard, type Guard } from '../../base/process/guard.ts'
-import { errorText } from '../../base/usage-error.ts'
 import { countFault } from '../../cluster/life-cycle/phases.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet } from '../../network/net.ts'
 import { nodeDialOptions } from '../../network/tls/dial.ts'

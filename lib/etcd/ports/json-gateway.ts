@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http'
 import { TLSSocket } from 'node:tls'
-import { shorten } from '../../base/message-text.ts'
+import { shorten } from '../../base/errors/message-text.ts'
 import type { ReadBody } from '../../base/process/http-body.ts'
 import { type Router, timeoutMsDefault } from '../endpoint.ts'
 import { EtcdError, grpcCode, toEtcdError } from '../errors.ts'

@@ -1,7 +1,7 @@
 // etcd's Auth service: the users and roles of the store.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { AccessKind, Auth, CallOptions, PermissionInfo, PermissionKeys } from '../../client/client.ts'
-import { endOfPrefix } from '../../client/encoding.ts'
+import { endOfPrefix } from '../../client/values/encoding.ts'
 import { type EtcdMethod, type EtcdMethods, unary } from '../endpoint.ts'
 import { EtcdError, knownError } from '../errors.ts'
 import { type NodeView, presentHeaderOf, type UserView } from '../node-view.ts'

@@ -1,5 +1,5 @@
 // etcd's KV service: reads, writes, transactions and compaction.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { type CallContext, type EtcdMethods, streaming, unary } from '../endpoint.ts'
 import { headerOf, type NodeView, presentHeaderOf, storeLeaseId } from '../node-view.ts'
 import { hasNewForms } from '../store/machine-version.ts'

@@ -1,5 +1,5 @@
 // etcd's Lease service.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { type EtcdMethods, streaming, unary } from '../endpoint.ts'
 import { knownError } from '../errors.ts'
 import { etcdLeaseId, headerOf, type NodeView, presentHeaderOf, storeLeaseId } from '../node-view.ts'

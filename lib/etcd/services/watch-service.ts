@@ -1,8 +1,8 @@
 // etcd's Watch service: many watches on one stream.
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { encodeBound } from '../../client/encoding.ts'
+import { encodeBound } from '../../client/values/encoding.ts'
 import type { Watch } from '../../client/watch/watch.ts'
 import { type EtcdMethods, type Send, streaming } from '../endpoint.ts'
 import { EtcdError, grpcCode, knownError, toEtcdError } from '../errors.ts'

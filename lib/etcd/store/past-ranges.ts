@@ -1,5 +1,5 @@
 // Ranges at an earlier revision inside of transactions. The past does not change: it is read before the transaction.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { type Op, type OpKind, op } from '../../client/txn/operations.ts'
 import { type EtcdError, toEtcdError } from '../errors.ts'
 import type { NodeView } from '../node-view.ts'

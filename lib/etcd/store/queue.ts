@@ -1,8 +1,8 @@
 // The queue behind locks and elections, with the keys that etcd's clients also make by plain transactions: NAME/LEASE.
-import { StrettoError } from '../../base/errors.ts'
-import { endOfPrefix } from '../../client/encoding.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { byCreation, WaitQueue } from '../../client/lock/wait-queue.ts'
 import type { Entry } from '../../client/results.ts'
+import { endOfPrefix } from '../../client/values/encoding.ts'
 import type { CallContext } from '../endpoint.ts'
 import { EtcdError } from '../errors.ts'
 import { etcdLeaseId, keyValueOf, type NodeView } from '../node-view.ts'

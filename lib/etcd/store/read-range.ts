@@ -1,7 +1,7 @@
 // Ranges of etcd's API, as reads of the store.
 
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Client } from '../../client/client.ts'
 import { unimplemented } from '../errors.ts'
 import { headerOf, keyValueAt, keyValueOf, type NodeView, presentHeaderOf } from '../node-view.ts'

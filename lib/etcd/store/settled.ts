@@ -1,5 +1,5 @@
 // Asks the cluster for the outcome of a write whose fate is unknown, before its timeout.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Client } from '../../client/client.ts'
 import type { NodeView } from '../node-view.ts'
 

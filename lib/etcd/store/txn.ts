@@ -1,9 +1,9 @@
 // Transactions of etcd's API, as transactions of the store.
-import { StrettoError } from '../../base/errors.ts'
-import { toBinaryString } from '../../client/encoding.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Entry } from '../../client/results.ts'
 import type { Comparison } from '../../client/txn/comparisons.ts'
 import { type Op, type OpKind, op, type Responses } from '../../client/txn/operations.ts'
+import { toBinaryString } from '../../client/values/encoding.ts'
 import { EtcdError, knownError } from '../errors.ts'
 import { headerOf, keyValueOf, type NodeView } from '../node-view.ts'
 import {

@@ -1,6 +1,6 @@
 // The JSON form of protobuf messages: 64-bit numbers as text, bytes as base64, choices by name, defaults left out.
-import { StrettoError } from '../../base/errors.ts'
-import { parseJson as parseStrictly } from '../../base/json.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { parseJson as parseStrictly } from '../../base/text/json.ts'
 import { type Field, isDefault, type Kind, ProtobufMessage } from './protobuf.ts'
 
 export function toJson<T extends object>(message: ProtobufMessage<T>, value: Partial<T>): Record<string, unknown> {

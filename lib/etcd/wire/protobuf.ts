@@ -1,6 +1,6 @@
 // A codec for protobuf messages whose fields are described in code: the part of proto3 that etcd's API uses.
 import { isBytes } from '../../base/bytes.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 
 /**
  * How a field is written. `int` may lose digits above 2^53, which makes it an unsafe integer; `id` (unsigned) and

@@ -1,5 +1,5 @@
 // Decides which type to suggest for one column without a type. Where its cells have two meanings, that type is text.
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { quoteEscaped, type TypeName } from '../../export/columns.ts'
 import type { SuggestedOption } from '../cells/cell-error.ts'
 import { valueOfCell } from '../cells/cell-values.ts'

@@ -1,5 +1,5 @@
 // Reads the rows of a table from JSON lines or from a JSON array.
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { isFieldMap, parseWithWrittenNumbers } from '../../export/exact-json.ts'
 import { unwrapExtendedJson } from '../cells/extended-json.ts'
 import { jsonSplitterFor } from '../json-lines.ts'

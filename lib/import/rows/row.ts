@@ -1,5 +1,5 @@
 // A row of a table as its parser returns it, before the types of its columns are applied.
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { CellError, type SuggestedOption } from '../cells/cell-error.ts'
 import type { ChangeCounts } from '../cells/change-counts.ts'
 import type { NullMarkers } from '../cells/null-markers.ts'

@@ -6,7 +6,7 @@
 // The basis is the revision on which the leader has run the rule. On any other revision, the rule has read rows that
 // were never committed, so the changeset changes nothing, and neither its result nor its refusal reaches the caller.
 import { assert } from '../../base/assert.ts'
-import { numberOfCode } from '../../base/errors.ts'
+import { numberOfCode } from '../../base/errors/errors.ts'
 import type { Outcome } from '../../protocol/command-result.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
 import {

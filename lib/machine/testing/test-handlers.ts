@@ -3,7 +3,7 @@
 // A handler takes no virtual time if it ends soon. Otherwise it counts as hanging, and the clock moves on without it.
 
 import { clearTimeout, setTimeout } from 'node:timers'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import { hasResultRule } from '../define.ts'
 import type { EffectHandler, MachineDefinition } from '../definition.ts'
 import { type EffectSettings, MachineRelease } from '../run/release.ts'

@@ -5,8 +5,8 @@
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import tls, { type ConnectionOptions, type SecureContext, type SecureContextOptions } from 'node:tls'
-import { refuseInput } from '../../base/errors.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { type PemTexts, readableCertificates } from './pem.ts'
 
 /** The extended key usages of servers and of clients, RFC 5280. */

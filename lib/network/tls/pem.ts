@@ -1,8 +1,8 @@
 // Reads and checks certificates and keys in PEM format, as people save and paste them. Nodes and clients use the same
 // functions, so each accepts what the other does.
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { refuseInput } from '../../base/errors.ts'
-import { textOf } from '../../base/text.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
+import { textOf } from '../../base/text/text.ts'
 import type { TlsFiles } from './files.ts'
 
 /** The PEM texts of a node or a client. A client may lack the CA, or the certificate with its key. */

@@ -1,6 +1,6 @@
 // Gives the machine read access to the log: only to applied entries, which no leader can truncate any more.
 import type { Done, Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Block, Index } from '../../raft/types.ts'
 import type { LogReader } from '../../state/state-machine.ts'
 import type { Log } from '../../storage/log/log.ts'

@@ -8,7 +8,7 @@
 // it is unknown which one is right, and all are kept. Clients must still see only one of them, so only the leader and
 // the nodes that agree with it serve reads. Comparisons continue, also without writes, until all voters agree again.
 
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Transport } from '../../network/transport.ts'
 import { isVoter, votersOf } from '../../raft/membership.ts'
 import { type Index, type MemberKey, type NodeId, nodeIdOf, type Term } from '../../raft/types.ts'

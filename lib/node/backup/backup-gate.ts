@@ -5,7 +5,7 @@
 //
 // A request that merely waits tells its client nothing, and the client would take the delay for an overload. So the
 // gate refuses it with the reason. The client repeats the request until its deadline, and then reports that reason.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Raft } from '../../raft/interface.ts'
 import { fewestVoters } from '../../raft/membership.ts'
 import type { Index, MemberKey } from '../../raft/types.ts'

@@ -8,7 +8,7 @@
 //
 // `synced` is the end of the write to the local disk if that came before the commit, else `handed`: then no request
 // waited for the disk.
-import { partitionPoint } from '../../base/binary-search.ts'
+import { partitionPoint } from '../../base/structures/binary-search.ts'
 import { type Block, type Index, lastIndexOf, type Term } from '../../raft/types.ts'
 
 /** The number of blocks that are remembered. For a request that waited behind more, only the total time is known. */

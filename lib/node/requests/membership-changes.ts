@@ -1,6 +1,6 @@
 // Callers that wait for a membership change; each is called back when the change is committed, refused or lost.
 import type { Done } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Input, MembershipChangeResult } from '../../raft/interface.ts'
 import type { Index, Membership } from '../../raft/types.ts'
 

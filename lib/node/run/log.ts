@@ -1,7 +1,7 @@
 // What a node logs to, and how much.
 import type { Env } from '../../base/env.ts'
-import { formatLogText } from '../../base/log-text.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
+import { formatLogText } from '../../base/text/log-text.ts'
 
 /** Receives the log of a node: a pino logger, `console`, or any other object with these methods. */
 export interface NodeLog {

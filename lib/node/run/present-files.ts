@@ -3,7 +3,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { access, constants, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
+import { systemErrorCode, UsageError } from '../../base/errors/usage-error.ts'
 import { isStateDirectoryName } from '../../storage/log/base-record.ts'
 import { OpenError, toOpenError } from '../../storage/log/errors.ts'
 

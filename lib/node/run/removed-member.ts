@@ -2,8 +2,8 @@
 // restarted endlessly.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { StrettoError } from '../../base/errors.ts'
-import { UsageError, usageError } from '../../base/usage-error.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { UsageError, usageError } from '../../base/errors/usage-error.ts'
 import { CommittedEntriesLost } from '../../raft/log-state.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 

@@ -2,7 +2,7 @@
 // begins in one of the two if the other holds a node with the same id and the same kind of state machine.
 import { existsSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { usageError } from '../../base/usage-error.ts'
+import { usageError } from '../../base/errors/usage-error.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { applicationMarkName } from '../../state/application/state-file.ts'
 import { memberIn, statesIn } from '../../storage/files/directory-contents.ts'

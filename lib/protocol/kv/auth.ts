@@ -27,7 +27,7 @@
 // A request that any node answers, in an admin frame (`protocol/admin.ts`), so that neither a password nor a token is
 // ever in the log: ["secret", password] -> [password hash], and ["secret", null] -> [token hash, token], which is new.
 import { isBytes } from '../../base/bytes.ts'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import type { MsgpackValue } from '../msgpack.ts'
 import { malformedError, readKey, readKeyRange, readNumber } from './fields.ts'
 

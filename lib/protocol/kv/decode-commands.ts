@@ -1,7 +1,7 @@
 // Reads and validates the fields of each key-value command and of each operation of a transaction. Keys and values are
 // views into the record.
 import { isBytes } from '../../base/bytes.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { MsgpackValue } from '../msgpack.ts'
 import {
   type AppendCommand,

@@ -1,14 +1,14 @@
 // Decodes and validates the fields that commands, queries and scans of the key-value machine have in common.
 
 import { compareBytes, isBytes } from '../../base/bytes.ts'
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors/errors.ts'
 import type { MsgpackValue } from '../msgpack.ts'
 import { isCount } from '../msgpack-value.ts'
 
 export const keyBytesMax = 8192
 export const valueBytesMax = 1_048_576
 
-/** What stretto keeps in the namespaces of applications, in the order of the keys (`client/reserved-keys.ts`). */
+/** What stretto keeps in the namespaces of applications, in key order (`client/values/reserved-keys.ts`). */
 export const reservedKinds = ['election', 'jobqueue', 'lock', 'semaphore']
 /** Such keys are never records of an index, so a further kind needs a new machine version. */
 export const reservedKeyPattern = new RegExp(`\0(?:${reservedKinds.join('|')})\0[^\0]+\0`)

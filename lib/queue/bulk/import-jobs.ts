@@ -1,6 +1,6 @@
 // Imports jobs as units, unless the history of the cluster shows that it has completed them.
 import type { Client } from '../../client/client.ts'
-import { endOfPrefix, fromBinaryString } from '../../client/encoding.ts'
+import { endOfPrefix, fromBinaryString } from '../../client/values/encoding.ts'
 import { replayChanges } from '../../client/watch/key-changes.ts'
 import type { JobQueueKey } from '../format/queue-keys.ts'
 import { JobHistory } from './job-history.ts'

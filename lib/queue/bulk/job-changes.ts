@@ -1,5 +1,5 @@
 // Describes the jobs that an undo changes, and computes its writes. All keys here have one character for each byte.
-import { decodeText } from '../../client/encoding.ts'
+import { decodeText } from '../../client/values/encoding.ts'
 import { keyBytes } from '../../protocol/kv/key-text.ts'
 import { type KeyWrite, leaving, type Move } from '../format/job-moves.ts'
 import { decodeJob, encodeTerms } from '../format/job-record.ts'

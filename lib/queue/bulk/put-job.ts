@@ -2,9 +2,9 @@
 //
 // The other keys of a queue are derived from its records or belong to its workers. Tools never copy them.
 import type { Client } from '../../client/client.ts'
-import { decodeText, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
 import type { Store } from '../../client/store.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
+import { decodeText, fromBinaryString, toBinaryString } from '../../client/values/encoding.ts'
 import { type Move, operationsOf, waitingMove, withWrites } from '../format/job-moves.ts'
 import { decodeJob, emptyValue, isMalformed, type JobRecord, recordOf } from '../format/job-record.ts'
 import {

@@ -1,8 +1,8 @@
 // Describes what a handler has thrown, for the record of its job.
 
-import { hasCode, retryableCodes, StrettoError } from '../../base/errors.ts'
-import { stackOfThrown, textWithCauses } from '../../base/failure-text.ts'
-import { encodeText } from '../../client/encoding.ts'
+import { hasCode, retryableCodes, StrettoError } from '../../base/errors/errors.ts'
+import { stackOfThrown, textWithCauses } from '../../base/errors/failure-text.ts'
+import { encodeText } from '../../client/values/encoding.ts'
 import { errorLengthMax, type JobHeader } from './job-record.ts'
 
 const stackLengthMax = 2000

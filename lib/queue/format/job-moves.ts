@@ -1,7 +1,8 @@
 // Computes the writes that move a job to its next state. `job-table.ts` and `staged-jobs.ts` commit them.
-import { encodeText } from '../../client/encoding.ts'
+
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
+import { encodeText } from '../../client/values/encoding.ts'
 import { type Wake, wakeStep } from './group-tickets.ts'
 import {
   emptyValue,

@@ -4,8 +4,8 @@
 // sorts it among the other jobs, and has as its value the job's `Terms` in JSON, or nothing. Optional fields are absent
 // unless a job uses their feature. Workers of 0.2.1 drop them when they write a record again.
 import { concatBytes } from '../../base/bytes.ts'
-import { decodeText, encodeText } from '../../client/encoding.ts'
 import type { Entry } from '../../client/results.ts'
+import { decodeText, encodeText } from '../../client/values/encoding.ts'
 import { checkSize, valueBytesMax } from '../../protocol/kv/fields.ts'
 
 /**

@@ -5,7 +5,7 @@
 // running job also leaves a notice for its worker. A takeover changes the same keys however the attempt has ended, so
 // its record says whether that was a completion. All keys here have one character for each byte.
 import { concatBytes } from '../../base/bytes.ts'
-import { encodeText } from '../../client/encoding.ts'
+import { encodeText } from '../../client/values/encoding.ts'
 import { decodeJob, decodeTerms, emptyValue, type Terms } from './job-record.ts'
 import {
   deadKey,

@@ -1,5 +1,5 @@
 // The rate limit of a group: a sliding window over the starts of its jobs.
-import { decodeText, encodeText } from '../../client/encoding.ts'
+import { decodeText, encodeText } from '../../client/values/encoding.ts'
 import { ttlMsMin } from '../../protocol/kv/commands.ts'
 import type { GroupLimits } from './job-record.ts'
 

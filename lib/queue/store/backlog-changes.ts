@@ -1,6 +1,7 @@
 // Changes all jobs of a queue or a group that are in some state: removes them, or retries the dead ones.
 
-import { type CallOptions, checkList, knownOptions, rejectUnknownOptions } from '../../client/options.ts'
+import { checkList, rejectUnknownOptions } from '../../base/arguments.ts'
+import { type CallOptions, knownOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { runSeries } from '../../client/write/write-series.ts'

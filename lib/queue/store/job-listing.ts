@@ -1,9 +1,11 @@
 // Reads the jobs of a queue or of one group by their state: pages, counts, and the age of the oldest one.
-import { refuseInput } from '../../base/errors.ts'
-import { shownKey } from '../../client/encoding.ts'
-import { type CallOptions, knownOptions, parseCount, rejectUnknownOptions } from '../../client/options.ts'
+
+import { parseCount, rejectUnknownOptions } from '../../base/arguments.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
+import { type CallOptions, knownOptions } from '../../client/options.ts'
 import { keyOfPageCursor } from '../../client/read/page.ts'
 import type { Entry } from '../../client/results.ts'
+import { shownKey } from '../../client/values/encoding.ts'
 import {
   decodeTerms,
   infoOf,

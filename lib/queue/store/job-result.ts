@@ -1,9 +1,9 @@
 // Stores what a handler has returned, and waits for it.
-import { hasCode, StrettoError } from '../../base/errors.ts'
-import { quote } from '../../base/message-text.ts'
+import { hasCode, StrettoError } from '../../base/errors/errors.ts'
+import { quote } from '../../base/errors/message-text.ts'
 import { addAbortListener, removeAbortListener } from '../../client/core/call.ts'
-import { decodeText, encodeText, json } from '../../client/encoding.ts'
 import { withRetries } from '../../client/lock/wait-queue.ts'
+import { decodeText, encodeText, json } from '../../client/values/encoding.ts'
 import { checkSize, valueBytesMax } from '../../protocol/kv/fields.ts'
 import { describeFailure } from '../format/error-text.ts'
 import type { KeyWrite } from '../format/job-moves.ts'

@@ -13,18 +13,20 @@
 //   revision and deletes it. So at most one of them is applied for a claim, and all can be repeated safely.
 // - A worker can claim only while it is registered (`registration.ts`), and no name is registered twice. So once a
 //   registration is gone, no further claim can appear under its name, and any worker may release the existing ones.
+
+import { parseMs } from '../../base/arguments.ts'
 import type { Env } from '../../base/env.ts'
-import { hasCode, StrettoError } from '../../base/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { clockToleranceMs } from '../../base/remote-clock.ts'
-import type { Namespace } from '../../client/encoding.ts'
-import { type CallOptions, type FencingRef, parseMs } from '../../client/options.ts'
+import type { CallOptions, FencingRef } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import type { Store } from '../../client/store.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import type { TxnAnswer } from '../../client/txn/encode-txn.ts'
 import { op } from '../../client/txn/operations.ts'
+import type { Namespace } from '../../client/values/encoding.ts'
 import { inBackground } from '../../client/watch/background-watch.ts'
 import { txnRangesMax } from '../../protocol/kv/commands.ts'
 import { type Wake, Wakes, wakeKeys } from '../format/group-tickets.ts'

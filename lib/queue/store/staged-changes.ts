@@ -1,11 +1,11 @@
 // Collects the changes that one attempt of a transaction makes to one queue, and completes them before the commit.
 // The calls for one id take effect in the order in which they were made, although some of them have to read first.
-import { refuseInput } from '../../base/errors.ts'
-import { quote } from '../../base/message-text.ts'
-import { toBinaryString } from '../../client/encoding.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
+import { quote } from '../../base/errors/message-text.ts'
 import type { CallOptions } from '../../client/options.ts'
 import type { Transaction } from '../../client/txn/optimistic-txn.ts'
 import type { Completion, TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
+import { toBinaryString } from '../../client/values/encoding.ts'
 import { Wakes } from '../format/group-tickets.ts'
 import { isIdFree, type Move, writeOperationsOf } from '../format/job-moves.ts'
 import { jobKey, replacementKey, statusKey } from '../format/queue-keys.ts'

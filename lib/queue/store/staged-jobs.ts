@@ -1,7 +1,7 @@
 // Changes jobs within an optimistic transaction, which may also write the data of the application.
 import { compareBytes } from '../../base/bytes.ts'
-import { hasCode, refuseInput, StrettoError } from '../../base/errors.ts'
-import { quote } from '../../base/message-text.ts'
+import { hasCode, refuseInput, StrettoError } from '../../base/errors/errors.ts'
+import { quote } from '../../base/errors/message-text.ts'
 import type { CallOptions, FencingRef, WriteOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import type { Transaction } from '../../client/txn/optimistic-txn.ts'

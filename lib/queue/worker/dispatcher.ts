@@ -1,5 +1,5 @@
 // Carries out what the state machine of `dispatch.ts` decides for one worker, and reports the results to it.
-import { hasCode } from '../../base/errors.ts'
+import { hasCode } from '../../base/errors/errors.ts'
 import { letExpire } from '../../client/lock/lease.ts'
 import type { Terms } from '../format/job-record.ts'
 import type { Claim, Registration, StepSize } from '../store/job-table.ts'

@@ -4,7 +4,7 @@
 // would slow down a worker with one slot, which reads one group for each job. A single group is therefore read with
 // queries.
 
-import { hasCode } from '../../base/errors.ts'
+import { hasCode } from '../../base/errors/errors.ts'
 import type { Entry } from '../../client/results.ts'
 import { op } from '../../client/txn/operations.ts'
 import { decodeTerms, emptyValue, type GroupSettings } from '../format/job-record.ts'

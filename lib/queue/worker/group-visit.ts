@@ -10,10 +10,10 @@
 //   transaction checks for such a change before it leaves the group without a ticket or lowers the ticket's priority,
 //   and issues a ticket if it finds one. So a group that can start a job is never forgotten.
 
-import { decodeText, encodeText } from '../../client/encoding.ts'
 import type { Entry } from '../../client/results.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
+import { decodeText, encodeText } from '../../client/values/encoding.ts'
 import { issueTicket, issueTimedTicket, pausedTicketTime, restMark, ticketKey } from '../format/group-tickets.ts'
 import {
   frontPriority,

@@ -1,16 +1,11 @@
 // One attempt at a job: calls the handler, and then completes or releases the claim.
-import { hasCode, refuseInput, StrettoError } from '../../base/errors.ts'
-import { textOfThrown } from '../../base/message-text.ts'
+
+import { checkFunction, type Duration, parseMs, rejectUnknownOptions } from '../../base/arguments.ts'
+import { hasCode, refuseInput, StrettoError } from '../../base/errors/errors.ts'
+import { textOfThrown } from '../../base/errors/message-text.ts'
 import { LazySignal } from '../../client/lock/lazy-signal.ts'
 import { checkArgumentsOf } from '../../client/mistakes/ignored-arguments.ts'
-import {
-  type CallOptions,
-  checkFunction,
-  type Duration,
-  knownOptions,
-  parseMs,
-  rejectUnknownOptions
-} from '../../client/options.ts'
+import { type CallOptions, knownOptions } from '../../client/options.ts'
 import { isPassingFault } from '../format/error-text.ts'
 import { completingMove, type KeyWrite, type Move } from '../format/job-moves.ts'
 import { isMalformed, type JobRecord } from '../format/job-record.ts'

@@ -10,7 +10,7 @@
 // The lock only saves work. Two holders, or none, cause a collision or a delay, but cannot lose or repeat a job. So
 // workers of 0.2.1, which line up for the lock `idle` with a short ttl, can serve the same queue.
 
-import { hasCode } from '../../base/errors.ts'
+import { hasCode } from '../../base/errors/errors.ts'
 import { letExpire } from '../../client/lock/lease.ts'
 import type { Lock } from '../../client/lock/lock.ts'
 import { attemptName, duePrefix, isDue, parseWaiting, type Waiting } from '../format/queue-keys.ts'

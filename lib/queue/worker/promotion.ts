@@ -1,8 +1,8 @@
 // Reads and promotes the delayed jobs and timed tickets that are due. `due-backlog.ts` decides in which order.
-import { hasCode } from '../../base/errors.ts'
-import { encodeText } from '../../client/encoding.ts'
+import { hasCode } from '../../base/errors/errors.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
+import { encodeText } from '../../client/values/encoding.ts'
 import { issueTicket, wakeKeys } from '../format/group-tickets.ts'
 import { dyingMove, leaving, type Move, promotingMove, withWrites } from '../format/job-moves.ts'
 import { isMalformed, type JobRecord, recordOf } from '../format/job-record.ts'

@@ -6,7 +6,7 @@
 // The name of a worker is `<stem>.<number>`. A worker that has lost its registration registers again with the same stem
 // and the next number. That shows the other workers that its process has survived, so none of its jobs has crashed it.
 import type { CallOptions } from '../../client/options.ts'
-import { reservedPrefix } from '../../client/reserved-keys.ts'
+import { reservedPrefix } from '../../client/values/reserved-keys.ts'
 import { claimPrefixes, parseClaimKey } from '../format/queue-keys.ts'
 import type { Claim, JobTable, Registration } from '../store/job-table.ts'
 

@@ -1,6 +1,6 @@
 // Decides and stores what becomes of a job whose attempt has ended without a completion.
 
-import { hasCode, StrettoError } from '../../base/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors/errors.ts'
 import { describeFailure, isPassingFault, withShortError } from '../format/error-text.ts'
 import { completingMove, deadIdOf, dyingMove, type Move, waitingMove } from '../format/job-moves.ts'
 import { decodeTerms, emptyValue, infoOf, isMalformed, type JobRecord } from '../format/job-record.ts'

@@ -1,5 +1,5 @@
 // What each worker does for the others: it finishes what a lost worker, or one that knows less, has left undone.
-import { hasCode } from '../../base/errors.ts'
+import { hasCode } from '../../base/errors/errors.ts'
 import { idOfPosition } from '../format/queue-keys.ts'
 import { parkedPrefix } from '../format/schedule-times.ts'
 import { mayBeSchedule } from '../store/job-listing.ts'

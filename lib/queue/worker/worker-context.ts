@@ -1,5 +1,5 @@
 // What the parts of a worker share: its queue, its settings, and how it deals with errors of the cluster.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Waiting } from '../format/queue-keys.ts'
 import type { WorkerSettings } from '../queue-options.ts'
 import type { JobClaim, JobTable } from '../store/job-table.ts'

@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Link, LinkHandler } from '../../network/net.ts'
 import {
   challengeHeader,

@@ -1,6 +1,6 @@
 // The login of one client connection, from its hello on.
 import type { Cancel, Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { unguarded } from '../../base/process/guard.ts'
 import type { AdminCallback } from '../../cluster/membership/membership-service.ts'
 import type { Link } from '../../network/net.ts'

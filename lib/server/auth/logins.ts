@@ -1,6 +1,6 @@
 // Finds out which user a connection or an HTTP request comes from: by password, token or client certificate.
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import type { Node } from '../../node/node.ts'
 import { readPassword } from '../../protocol/kv/auth.ts'

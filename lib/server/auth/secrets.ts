@@ -4,7 +4,7 @@
 // all clients connect again after a fault, each user costs scrypt once.
 import { createHash, createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 import { type AuditedEnv, declareAccounts } from '../../base/accounts.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { withoutFinalLineBreak } from '../../network/secret-value.ts'
 
 const cost = { logN: 15, r: 8, p: 1 } as const

@@ -1,8 +1,8 @@
 // The logins of a cluster whose state machine has no users. All clients share `token`. If the cluster also has an
 // `adminToken`, only that one makes a client an administrator, and `token` permits only the requests listed here.
 
-import { StrettoError } from '../../base/errors.ts'
-import { UsageError } from '../../base/usage-error.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
 import type { NodeTokens } from '../../cluster/membership/node-client.ts'
 import { rootRole } from '../../protocol/kv/auth.ts'
 import type { Caller } from '../../protocol/record.ts'

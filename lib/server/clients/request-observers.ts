@@ -1,7 +1,7 @@
 // What a node records about the requests of its clients: durations, traffic, slow ones, hot keys and administrative
 // acts. Clients that ask for it with `explain` get the time of each stage.
 import type { Env } from '../../base/env.ts'
-import { codeOfNumber, errorCodes, numberOfCode, StrettoError } from '../../base/errors.ts'
+import { codeOfNumber, errorCodes, numberOfCode, StrettoError } from '../../base/errors/errors.ts'
 import { LatencyHistogram } from '../../base/latency-histogram.ts'
 import type { Node } from '../../node/node.ts'
 import type { ReadTimeline } from '../../node/requests/reads.ts'

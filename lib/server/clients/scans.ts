@@ -1,5 +1,5 @@
 // The scans of a client connection: sends their pages as far as the credit of the client and the connection allow.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { type QueryFrame, writePage } from '../../protocol/client.ts'
 import type { Source, StateMachine } from '../../state/state-machine.ts'
 import type { ClientServiceLimits } from './client-service-parts.ts'

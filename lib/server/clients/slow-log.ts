@@ -1,6 +1,6 @@
 // Logs slow requests with their client, operation, key prefix and slowest stage.
 
-import { codeOfNumber } from '../../base/errors.ts'
+import { codeOfNumber } from '../../base/errors/errors.ts'
 import { LineLimit } from '../../node/run/log.ts'
 import { readStages, writeStages } from '../../protocol/timings.ts'
 import { prefixOf } from '../key-prefix.ts'

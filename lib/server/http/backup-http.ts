@@ -2,8 +2,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { pipeline } from 'node:stream/promises'
 import type { OpenBackup } from '../../backup/full/create-backup.ts'
+import { systemErrorCode } from '../../base/errors/usage-error.ts'
 import type { FaultReport } from '../../base/process/guard.ts'
-import { systemErrorCode } from '../../base/usage-error.ts'
 import { reply, replyWithError } from './reply.ts'
 
 /** Interim responses keep the connection alive while the state is read: clients give up after a minute without data. */

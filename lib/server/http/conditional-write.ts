@@ -1,5 +1,5 @@
 // Writes a key only if its revision is in a set, with the conditions that the store has.
-import { hasCode, StrettoError } from '../../base/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors/errors.ts'
 import type { Client } from '../../client/client.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'

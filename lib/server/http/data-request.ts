@@ -1,7 +1,7 @@
 // Reads an HTTP request for a key or for a call of a machine, so that both have the same limits and errors.
 import type { IncomingMessage } from 'node:http'
-import { type ErrorCode, refuseInput, StrettoError } from '../../base/errors.ts'
-import { quote } from '../../base/message-text.ts'
+import { type ErrorCode, refuseInput, StrettoError } from '../../base/errors/errors.ts'
+import { quote } from '../../base/errors/message-text.ts'
 import { closestName } from '../../options/closest-name.ts'
 import type { JsonReply } from './reply.ts'
 

@@ -1,5 +1,5 @@
 // The clients behind the HTTP API: one for each user, or several where it has many watches, connected to this node.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { Client } from '../../client/client.ts'
 import type { ClientContext } from '../../client/connection/requests.ts'
 import { recordSeenIndex, recordSeenRevision } from '../../client/connection/seen-state.ts'

@@ -1,9 +1,9 @@
 // Starts to listen, logs later errors of the socket, and finds out whether other machines can reach it.
 import type { Server } from 'node:http'
 import { createServer, type Server as Listener } from 'node:net'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { systemErrorCode } from '../../base/errors/usage-error.ts'
 import { addNodeListener } from '../../base/process/listening-ports.ts'
-import { systemErrorCode } from '../../base/usage-error.ts'
 import type { NodeLog } from '../../node/run/log.ts'
 import { type Address, isLoopback, parseAddress } from '../../options/address.ts'
 import type { ServerOptions } from '../../options/options.ts'

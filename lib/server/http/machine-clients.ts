@@ -1,5 +1,5 @@
 // The clients behind /v1/call/ and /v1/query/: one for each token of the cluster, so two at most.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { MachineClient } from '../../client/machine-client.ts'
 import { closeSoon } from '../clients/own-node-net.ts'
 import { LeaderLossMonitor } from './leader-loss.ts'

@@ -3,7 +3,7 @@
 // The entity tag of a key is its `modRevision` in quotes. An absent key has the revision 0 and no tag, so `"0"` never
 // matches. The store checks the condition of a write atomically with that write.
 import type { IncomingHttpHeaders } from 'node:http'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 
 /** Either the listed revisions, or all others. */
 export interface RevisionSet {

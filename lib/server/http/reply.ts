@@ -2,7 +2,7 @@
 // interrupted backups.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Env } from '../../base/env.ts'
-import { type ErrorCode, StrettoError } from '../../base/errors.ts'
+import { type ErrorCode, StrettoError } from '../../base/errors/errors.ts'
 import type { FaultReport } from '../../base/process/guard.ts'
 import { isEntry, jsonOfEntry } from '../../node/json-entry.ts'
 import { LineLimit, type NodeLog } from '../../node/run/log.ts'

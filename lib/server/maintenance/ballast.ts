@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto'
 import { type FileHandle, open, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 import type { Env } from '../../base/env.ts'
+import { isDescriptorShortage } from '../../base/errors/error-causes.ts'
 import { findForeignFile } from '../../storage/files/directory-contents.ts'
 
 const ballastBytesMax = 67_108_864

@@ -1,9 +1,9 @@
 // Monitors free disk space. The node throttles and refuses writes by its level, and after a full disk
 // restarts once space is free.
 import type { Cancel, Env } from '../../base/env.ts'
+import { errorText, systemErrorCode } from '../../base/errors/usage-error.ts'
 import type { FileSystemSpace } from '../../base/process/file-system-space.ts'
-import { formatSize } from '../../base/size-text.ts'
-import { errorText, systemErrorCode } from '../../base/usage-error.ts'
+import { formatSize } from '../../base/text/size-text.ts'
 import {
   type DiskSpaceReading,
   isNearlyFull,

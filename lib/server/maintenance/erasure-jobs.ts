@@ -4,7 +4,7 @@
 // has restarted, and no connection has to stay open for a long time.
 import { erasureDueMark, hasMark } from '../../backup/lease/directory-marks.ts'
 import type { PrunedBackup } from '../../backup/upload/prune.ts'
-import { errorText } from '../../base/usage-error.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { NodeErasure, type NodeErasureParts } from './erase-node.ts'
 

@@ -6,7 +6,7 @@
 import { declareAccounts } from '../../base/accounts.ts'
 import { concatBytes, readU16, writeU32 } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { AdminFrame } from '../../protocol/admin.ts'
 import { clientFrameKind } from '../../protocol/client.ts'
 import { type Command, packCommand } from '../../protocol/kv/commands.ts'

@@ -1,6 +1,6 @@
 // Checks of a user's state machine: its own invariants, and equal states after equal commands.
 import { createHash } from 'node:crypto'
-import { isError, StrettoError } from '../../base/errors.ts'
+import { isError, StrettoError } from '../../base/errors/errors.ts'
 import { Violation } from '../oracle/violation.ts'
 import { formatBytes } from './format-bytes.ts'
 

@@ -1,6 +1,6 @@
 // The history of a user's machine: the calls of its clients and their results, checked for linearizability.
 import { isBytes, toHex } from '../../base/bytes.ts'
-import type { StrettoError } from '../../base/errors.ts'
+import type { StrettoError } from '../../base/errors/errors.ts'
 import type { QueryContext } from '../../state/application/command-execution.ts'
 import type { MemoryMachine } from '../../state/application/memory-machine.ts'
 import { storedAnswerBytesMax } from '../../state/result-store.ts'

@@ -1,7 +1,7 @@
 // The clients of a user's machine: each runs the user's program, and all results are checked.
 
 import { isBytes } from '../../base/bytes.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { MachineClient } from '../../client/machine-client.ts'
 import type { EventsOptions, PublishedEvent } from '../../client/watch/events.ts'
 import type { QueryContext } from '../../state/application/command-execution.ts'

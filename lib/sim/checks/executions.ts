@@ -1,7 +1,8 @@
 // The state machines of all nodes execute the same entries in the same order with the same results, and each call at
 // most once.
-import { partitionPoint } from '../../base/binary-search.ts'
+
 import { readU64 } from '../../base/bytes.ts'
+import { partitionPoint } from '../../base/structures/binary-search.ts'
 import { commandOffset } from '../../protocol/record.ts'
 import type { Index } from '../../raft/types.ts'
 import type { CommandBatch, Outcomes } from '../../state/state-machine.ts'

@@ -1,5 +1,5 @@
 // Checks reads of earlier revisions: the entries, and the refusals of compacted and future revisions.
-import type { StrettoError } from '../../base/errors.ts'
+import type { StrettoError } from '../../base/errors/errors.ts'
 import { type FoundEntry, isSameEntry } from '../oracle/history.ts'
 import type { OracleStore } from '../oracle/store.ts'
 import { check } from '../oracle/violation.ts'

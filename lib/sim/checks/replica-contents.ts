@@ -1,6 +1,6 @@
 // Compares the entries that a replica holds with the expected store. The running hash covers only what was executed,
 // not whether it is still stored after flushes, merges and snapshots.
-import { isDataLoss } from '../../base/data-loss.ts'
+import { isDataLoss } from '../../base/errors/error-causes.ts'
 import { packScan } from '../../protocol/kv/queries.ts'
 import { readPageContent } from '../../protocol/kv/read-page.ts'
 import { nodeCaller } from '../../protocol/record.ts'

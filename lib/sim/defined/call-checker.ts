@@ -3,7 +3,7 @@
 // The log already orders the calls, so the check of linearizability does not search for an order. It records the
 // highest revision that any client has seen when a call begins. The call must take effect at that revision or later.
 import { equalBytes } from '../../base/bytes.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Proposed } from '../../client/machine-client.ts'
 import type { ResolutionOf } from '../../client/results.ts'
 import { unpackCall } from '../../machine/calls.ts'

@@ -1,6 +1,7 @@
 // The releases of a defined machine that a simulation deploys, each with a handler for every effect.
-import { refuseInput } from '../../base/errors.ts'
-import { parseCount } from '../../client/options.ts'
+
+import { parseCount } from '../../base/arguments.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import type { MachineDefinition } from '../../machine/definition.ts'
 import { MachineRelease } from '../../machine/run/release.ts'
 

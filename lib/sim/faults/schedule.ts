@@ -1,5 +1,5 @@
 // The classes of faults, and the random schedules made of them.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Random } from '../../base/random.ts'
 
 interface FaultSpec {

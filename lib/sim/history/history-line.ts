@@ -1,5 +1,5 @@
 // Parses and validates one line of a history file.
-import { parseJson } from '../../base/json.ts'
+import { parseJson } from '../../base/text/json.ts'
 import type { Value } from './register-model.ts'
 import type { ModelKey } from './sequential-model.ts'
 import type { StoreInput, StoreOutput, TransactionStep } from './transaction-model.ts'

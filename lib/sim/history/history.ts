@@ -1,6 +1,6 @@
 // A history: the calls of all clients and their results in order. The consistency checks run on it.
 import { assert } from '../../base/assert.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 
 /**
  * `ok`: it took effect between its call and its answer. `fail`: it did not and will not take effect. `info`: unknown,

@@ -1,6 +1,6 @@
 // Finds the operations that can have written an observed value, by the name of the value and the order of
 // calls and responses.
-import { partitionPoint } from '../../base/binary-search.ts'
+import { partitionPoint } from '../../base/structures/binary-search.ts'
 import type { OperationInterval } from './interval.ts'
 import type { Dependencies, ModelKey } from './sequential-model.ts'
 

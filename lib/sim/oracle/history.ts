@@ -1,5 +1,5 @@
 // The value of every key at every revision of a run. Never compacted.
-import { partitionPoint } from '../../base/binary-search.ts'
+import { partitionPoint } from '../../base/structures/binary-search.ts'
 
 /** Keys and values as latin1 text: one character for each byte. */
 export interface OracleEntry {

@@ -1,5 +1,5 @@
 // The expected log of one node: the end of each block, without its commands.
-import { partitionPoint } from '../../base/binary-search.ts'
+import { partitionPoint } from '../../base/structures/binary-search.ts'
 import { type Block, type ChainedLogId, type Index, lastIndexOf, type Membership, type Term } from '../../raft/types.ts'
 import { Violation } from './violation.ts'
 

@@ -1,5 +1,5 @@
 // The expected result and changes of a command, computed in the simplest way from the state before it.
-import type { ErrorCode } from '../../base/errors.ts'
+import type { ErrorCode } from '../../base/errors/errors.ts'
 import type {
   DeleteRangeCommand,
   NumberCommand,

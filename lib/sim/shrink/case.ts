@@ -1,6 +1,6 @@
 // A case: one run of the key-value workload as JSON data, validated when it is read.
-import { StrettoError } from '../../base/errors.ts'
-import { parseJson } from '../../base/json.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { parseJson } from '../../base/text/json.ts'
 import { type FaultEvent, faultClasses, faultNames, isFaultClass } from '../faults/schedule.ts'
 import { type LimitsMode, limitsModes } from '../node/small-limits.ts'
 import { type RunOptions, type RunReport, runSeed } from '../run.ts'

@@ -1,5 +1,5 @@
 // Shrinks a failing case: removes clients, nodes and faults, then simplifies the rest, while the case still fails.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { RunReport } from '../run.ts'
 import { type Case, runCase } from './case.ts'
 import {

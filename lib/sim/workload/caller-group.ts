@@ -1,5 +1,5 @@
 // Clients of the built-in workload that repeat a round of calls until the workload stops.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { Client } from '../../client/kv-client.ts'
 import { type CallTracker, callMsMax, SimulatedCaller, type WorkloadParts } from './workload.ts'
 

@@ -1,7 +1,7 @@
 // Clients of etcd's API in the built-in workload: they call its services with encoded messages, and their reads and
 // writes of registers belong to the same history as those of all others.
 import { assert } from '../../base/assert.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { Client } from '../../client/kv-client.ts'
 import type { Entry } from '../../client/results.ts'
 import type { EtcdMethods } from '../../etcd/endpoint.ts'

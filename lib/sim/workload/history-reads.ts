@@ -1,6 +1,6 @@
 // Reads that the built-in workload compares with the expected store: those of earlier revisions, and those of a
 // session. Also compactions of the history.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/kv-client.ts'
 import type { RangeOptions } from '../../client/options.ts'

@@ -1,5 +1,5 @@
 // Clients that compete for a lock in the built-in workload. Checks mutual exclusion, rising tokens and fenced writes.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Client } from '../../client/kv-client.ts'
 import { holdersMsMax } from '../../client/lock/acquisition.ts'
 import type { Lock } from '../../client/lock/lock.ts'

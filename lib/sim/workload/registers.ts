@@ -1,5 +1,5 @@
 // Registers of the built-in workload: reads and writes of single keys and of pairs, recorded as one history.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Entry, Resolution } from '../../client/results.ts'
 import type { Store } from '../../client/store.ts'
 import { op } from '../../client/txn/operations.ts'

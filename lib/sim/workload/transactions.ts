@@ -1,5 +1,5 @@
 // Transactions with comparisons in the built-in workload, checked against the expected store.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/kv-client.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'

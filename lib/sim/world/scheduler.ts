@@ -4,8 +4,8 @@ import type { ReadAccounts } from '../../base/accounts.ts'
 import { assert } from '../../base/assert.ts'
 import type { Cancel, Env } from '../../base/env.ts'
 import { FollowUps } from '../../base/follow-ups.ts'
-import { Heap } from '../../base/heap.ts'
 import { Random } from '../../base/random.ts'
+import { Heap } from '../../base/structures/heap.ts'
 import { drainPromises } from './drain-promises.ts'
 
 interface Event {

@@ -1,5 +1,5 @@
 // The two ways in which a read of a machine's rows can end early.
-import type { StrettoError } from '../../base/errors.ts'
+import type { StrettoError } from '../../base/errors/errors.ts'
 
 /** The call that was reading has changed nothing, and can run again. The error is no mistake of the application. */
 export abstract class IncompleteRead extends Error {}

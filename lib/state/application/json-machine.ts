@@ -1,7 +1,7 @@
 // A state machine whose commands, answers, events and state are JSON values instead of bytes.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { textOfThrown } from '../../base/errors/message-text.ts'
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
-import { textOfThrown } from '../../base/message-text.ts'
 import { catchRejection, printFailureOf } from '../../base/process/guard.ts'
 import { unencodableOutputPrefix } from '../../protocol/command-result.ts'
 import { type CommandContext, codeOfThrown, type QueryContext, withRevision } from './command-execution.ts'

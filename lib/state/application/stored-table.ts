@@ -1,8 +1,8 @@
 // The rows of an application's machine, as its methods see them: changes in memory over the rows on disk.
 
 import { copyPooled, isBytes, ownCopy } from '../../base/bytes.ts'
-import { isDataLoss } from '../../base/data-loss.ts'
-import { asStrettoError, StrettoError } from '../../base/errors.ts'
+import { isDataLoss } from '../../base/errors/error-causes.ts'
+import { asStrettoError, StrettoError } from '../../base/errors/errors.ts'
 import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
 import { EmptyRanges } from '../../storage/rows/empty-ranges.ts'
 import type { CursorRange } from '../../storage/rows/merging-cursor.ts'

@@ -1,7 +1,7 @@
 // What all machines with an application's rows share: the state in sorted tables, its flushes, snapshots and repair.
 
 import type { Done, EagerDone, Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { MachineMark } from '../../base/machine-mark.ts'
 import type { LogId } from '../../raft/types.ts'
 import type { FileActivity } from '../../storage/file-activity.ts'

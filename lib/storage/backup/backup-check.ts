@@ -2,7 +2,7 @@
 
 import { readU32 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import {
   type BackupHeader,
   backupHeaderLength,

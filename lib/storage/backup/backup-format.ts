@@ -28,7 +28,7 @@ import {
   writeU64
 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { readMembership, writeMembership } from '../../protocol/membership.ts'
 import type { LogId, Membership } from '../../raft/types.ts'
 

@@ -15,8 +15,8 @@
 import { type CipherGCM, createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto'
 import { readU32, toHex, writeU32 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
-import { StrettoError } from '../../base/errors.ts'
-import { UsageError, usageError } from '../../base/usage-error.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { UsageError, usageError } from '../../base/errors/usage-error.ts'
 import type { BackupSource } from './backup-check.ts'
 import { backupPrefixBytes, encryptedFormat, formatOfBackup, writeBackupPrefix } from './backup-format.ts'
 

@@ -4,7 +4,7 @@
 // use of a directory is refused if such a file exists, unless an interrupted start or an earlier node has left it.
 import { closeSync, existsSync, openSync, readdirSync, readSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
+import { isDescriptorShortage } from '../../base/errors/error-causes.ts'
 import { isStateDirectoryName } from '../log/base-record.ts'
 import { slotPageBytes } from '../log/metadata/file-slots.ts'
 import { type Metadata, readMetadata, type SlotContent } from '../log/metadata/format.ts'

@@ -1,7 +1,7 @@
 // Runs the jobs of a tree in a thread of its own, so that they do not hold up the requests of the node.
 
-import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { isDescriptorShortage } from '../../base/errors/error-causes.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { OwnThread } from '../../base/process/own-thread.ts'
 import { type Job, type JobResult, type JobRunner, noResult } from '../lsm/jobs.ts'
 import type { JobAnswer } from './job-worker.ts'

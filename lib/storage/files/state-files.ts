@@ -1,7 +1,7 @@
 // The files of the key-value state of a node. They are not yet open.
 import type { Done } from '../../base/env.ts'
+import { errorText } from '../../base/errors/usage-error.ts'
 import { realEnv } from '../../base/process/real-env.ts'
-import { errorText } from '../../base/usage-error.ts'
 import type { JobRunner } from '../lsm/jobs.ts'
 import { StepRunner } from '../lsm/step-runner.ts'
 import type { TableDirectory } from '../lsm/table-directory.ts'

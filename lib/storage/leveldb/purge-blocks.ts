@@ -7,9 +7,9 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { systemErrorCode } from '../../base/errors/usage-error.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { systemErrorCode } from '../../base/usage-error.ts'
 import { isLevelTableName, keysWithValues } from './check-files.ts'
 import type { LevelDatabase } from './level-database.ts'
 

@@ -13,8 +13,8 @@
 // block has a row of its own. Old blocks of one term share a row, a span, so that the index stays small however many
 // blocks the log has. Blocks that begin a term or contain a membership never share their row: each start reads them.
 import { assert } from '../../base/assert.ts'
-import { partitionPoint } from '../../base/binary-search.ts'
 import { equalBytes, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
+import { partitionPoint } from '../../base/structures/binary-search.ts'
 import { blockRecordsMax, readBlock } from '../../protocol/block.ts'
 import { type Block, type ChainedLogId, type Index, type LogId, type Term } from '../../raft/types.ts'
 

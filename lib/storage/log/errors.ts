@@ -1,7 +1,8 @@
 // Errors from opening a data directory and from failed writes, each as one line that the server can print.
-import { isDiskFull } from '../../base/disk-full.ts'
+
 import type { Done, Env } from '../../base/env.ts'
-import { isError, StrettoError } from '../../base/errors.ts'
+import { isDiskFull } from '../../base/errors/error-causes.ts'
+import { isError, StrettoError } from '../../base/errors/errors.ts'
 
 /**
  * Why a data directory cannot be used:

@@ -1,8 +1,8 @@
 // Scrubs the log: slowly reads old blocks again, to find corruption while other nodes still have the records.
 
-import { isDescriptorShortage } from '../../base/descriptor-shortage.ts'
 import type { Cancel, Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { isDescriptorShortage } from '../../base/errors/error-causes.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
 import { endOfSpan, type Log } from './log.ts'
 

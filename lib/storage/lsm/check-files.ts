@@ -1,5 +1,5 @@
 // Verifies every byte of the files of a tree, and names those that are corrupt. Changes nothing.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { checkManifestCopies, loadManifest, type TreeManifest } from './manifest.ts'
 import { SortedTable } from './table.ts'
 import type { TableDirectory } from './table-directory.ts'

@@ -1,5 +1,5 @@
 // Reads the blocks of tables, and names the keys whose rows corrupt ones hide.
-import { isDataLoss, isLostSector } from '../../base/data-loss.ts'
+import { isDataLoss, isLostSector } from '../../base/errors/error-causes.ts'
 import { type RowBlock, rowStart } from './block.ts'
 import { treeLimits } from './limits.ts'
 import { hasSoundValue, keyLengthAt, rowHeaderBytes, toBuffer } from './row.ts'

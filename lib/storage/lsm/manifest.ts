@@ -1,7 +1,7 @@
 // The manifest: the one file that says which tables belong to the tree, and in which order. It is replaced as a whole,
 // and holds its content twice, in different sectors of the disk.
 import { crc32 } from '../../base/checksum/crc32.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { FileReader, TableDirectory } from './table-directory.ts'
 import { isTableName } from './table-format.ts'
 import { readFrom, sectorBytes } from './table-tail.ts'

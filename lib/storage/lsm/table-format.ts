@@ -3,7 +3,7 @@
 // Every byte is covered by a CRC-32. Each CRC is seeded with a number that depends on the table and the position, so a
 // block from another table or another position is detected too.
 import { crc32 } from '../../base/checksum/crc32.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 
 /** A block ends with the offset of each row, the number of rows, and its CRC. */
 export const blockTailBytes = 8

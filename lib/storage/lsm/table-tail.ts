@@ -4,7 +4,7 @@
 // again, and a Bloom filter. Each part ends with a footer. One corrupt sector therefore loses no more than the rows in
 // it: the index is read from the other part, and a copied block from its copy.
 import { readU32 } from '../../base/bytes.ts'
-import { isError, StrettoError } from '../../base/errors.ts'
+import { isError, StrettoError } from '../../base/errors/errors.ts'
 import { keyLengthAt } from './row.ts'
 import type { FileReader } from './table-directory.ts'
 import {

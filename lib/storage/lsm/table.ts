@@ -1,6 +1,6 @@
 // Reads a table. The index and the filter are read at the first use and stay in memory; blocks are read when needed.
 import { readU32 } from '../../base/bytes.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { type RowBlock, rowAtOrAfter, rowStart } from './block.ts'
 import type { BlockCache, CachedBlocks } from './block-cache.ts'
 import { mayContain } from './bloom-filter.ts'

@@ -6,7 +6,7 @@
 // partition. A merge folds the runs into the base table of one partition and marks them as read there. A run stays on
 // disk until all partitions have read it.
 import type { Done } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { BlockCache } from './block-cache.ts'
 import { hashKey } from './bloom-filter.ts'
 import { type JobResult, type PartitionShare, runToEnd } from './jobs.ts'

@@ -6,7 +6,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Done, EagerDone, Env } from '../../base/env.ts'
-import { asStrettoError, StrettoError } from '../../base/errors.ts'
+import { asStrettoError, StrettoError } from '../../base/errors/errors.ts'
 import { turnMs } from '../../base/follow-ups.ts'
 import { inTurns } from '../../base/in-turns.ts'
 import { machineMismatch } from '../../base/machine-mark.ts'

@@ -2,7 +2,7 @@
 // never taken for a state.
 import { assert } from '../../base/assert.ts'
 import type { Done, Env } from '../../base/env.ts'
-import { asStrettoError, StrettoError } from '../../base/errors.ts'
+import { asStrettoError, StrettoError } from '../../base/errors/errors.ts'
 import { inTurns } from '../../base/in-turns.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import { RowBatch } from '../lsm/batch.ts'

@@ -13,7 +13,7 @@
 
 import { readU16, readU32, readU64, writeU32, writeU64 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import { rowHeaderBytes, writeRow } from '../lsm/row.ts'
 import { isRowKey, ownerOfFormat, type RowPair, type StateOwner, stateHeaderKey, verifyRow } from './row-format.ts'
 

@@ -1,9 +1,9 @@
 // Reads all transactions of a running cluster in order, first from its history and then as they are committed.
 //
 // It watches the whole store, because a watch of a range would not show which other keys a transaction has changed.
-import { StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
 import type { Client, Entry } from '../../client/client.ts'
-import { encodeText } from '../../client/encoding.ts'
+import { encodeText } from '../../client/values/encoding.ts'
 import type { Batch, Change } from '../../client/watch/watch-options.ts'
 import { whileAvailable } from '../../client/watch/while-available.ts'
 import { keyText } from '../../protocol/kv/key-text.ts'

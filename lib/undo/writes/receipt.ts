@@ -12,8 +12,8 @@
 // format, and so cannot take the same change back a second time.
 // An empty value takes nothing back. It only gives the key a revision that the next transaction can compare.
 import { isBytes } from '../../base/bytes.ts'
-import { UsageError } from '../../base/usage-error.ts'
-import { reservedPrefix } from '../../client/reserved-keys.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
+import { reservedPrefix } from '../../client/values/reserved-keys.ts'
 import { malformedError, readList, readNumber } from '../../protocol/kv/fields.ts'
 import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'

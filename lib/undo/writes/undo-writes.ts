@@ -3,10 +3,10 @@
 // A run reads every transaction from the start of the selection to the present (`transaction-collector.ts`). It then
 // repeats three steps (`undo-run.ts`): decide the next transactions (`undo-rule.ts`), commit their undo as one
 // transaction (`batch-committer.ts`), and read what has been committed meanwhile.
-import { StrettoError } from '../../base/errors.ts'
-import { UsageError } from '../../base/usage-error.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { UsageError } from '../../base/errors/usage-error.ts'
 import type { Client } from '../../client/client.ts'
-import { decodeText } from '../../client/encoding.ts'
+import { decodeText } from '../../client/values/encoding.ts'
 import { isCompacted } from '../../client/watch/key-changes.ts'
 import { keyBytes } from '../../protocol/kv/key-text.ts'
 import { BatchCommitter } from './batch-committer.ts'

@@ -1,6 +1,6 @@
 // Three clients of a simulated cluster, whose callers compete in virtual time.
 
-import type { StrettoError } from '../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
 import type { Client, Transaction } from '../../../lib/client/client.ts'
 import { type MessageDelays, type SimClient, SimClients } from '../../helpers/sim/sim-clients.ts'

@@ -1,6 +1,6 @@
 // A put with `ifAbsent` stays in a pipeline although each run makes a new key, and still reports each duplicate.
 import { t } from 'tap'
-import type { StrettoError } from '../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Client } from '../../../lib/client/client.ts'
 import { Crowd, raise, upTo } from './crowd.ts'
 

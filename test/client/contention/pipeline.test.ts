@@ -1,6 +1,6 @@
 // What a function sees in a pipeline, and when its run counts. In virtual time.
 import { t } from 'tap'
-import type { StrettoError } from '../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Client, Entry, Transaction } from '../../../lib/client/client.ts'
 import { Pipeline } from '../../../lib/client/contention/pipeline.ts'
 import { createCollection } from '../../../lib/collection/collection.ts'

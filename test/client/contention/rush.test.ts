@@ -1,6 +1,6 @@
 // Calls arrive at a rate, whether or not earlier ones have ended, at each place of a client where calls wait.
 import { t } from 'tap'
-import type { StrettoError } from '../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Client } from '../../../lib/client/client.ts'
 import { contentionOf } from '../../../lib/client/contention/contention.ts'
 import type { CallOptions } from '../../../lib/client/options.ts'

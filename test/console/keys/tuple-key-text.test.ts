@@ -2,7 +2,7 @@
 import { equal } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import { tupleKey } from '../../../lib/client/tuple-key.ts'
+import { tupleKey } from '../../../lib/client/values/tuple-key.ts'
 import { keyOfTupleText, tupleKeyText } from '../../../lib/console/keys/tuple-key-text.ts'
 
 const text = fc.string({

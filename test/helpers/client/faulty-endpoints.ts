@@ -1,7 +1,7 @@
 // Three endpoints of one production node, which clients take for a leader and two followers.
 // Tests inject faults into them.
 import { readU32 } from '../../../lib/base/bytes.ts'
-import type { ErrorCode, Fate } from '../../../lib/base/errors.ts'
+import type { ErrorCode, Fate } from '../../../lib/base/errors/errors.ts'
 import type { Closed, Link, LinkHandler } from '../../../lib/network/net.ts'
 import { clientFrameKind, framesOf, readErrorReply, writeErrorReply } from '../../../lib/protocol/client.ts'
 import { recordOffset } from '../../../lib/protocol/record.ts'

@@ -1,6 +1,6 @@
 // A cluster without consensus, as clients see it: one store, real sessions, and nodes with faults that tests inject.
 import { readU16, readU32, readU64, toHex } from '../../../lib/base/bytes.ts'
-import { type ErrorCode, type Fate, numberOfCode, StrettoError } from '../../../lib/base/errors.ts'
+import { type ErrorCode, type Fate, numberOfCode, StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { MemoryNet } from '../../../lib/network/memory-net.ts'
 import type { Closed, Link, LinkHandler } from '../../../lib/network/net.ts'
 import {

@@ -1,5 +1,5 @@
 // Records client calls with their times and results, and compares them with what the state machine has executed.
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Client } from '../../../lib/client/kv-client.ts'
 import type { Entry, Resolution } from '../../../lib/client/results.ts'
 import { text } from '../../state/kv/harness.ts'

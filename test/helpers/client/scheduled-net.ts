@@ -2,7 +2,7 @@
 // Each direction of a link keeps its order.
 import { assert } from '../../../lib/base/assert.ts'
 import type { Done } from '../../../lib/base/env.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Closed, Link, LinkHandler, Listener, Net } from '../../../lib/network/net.ts'
 import type { Arrivals } from '../time/arbitrary-event-order.ts'
 

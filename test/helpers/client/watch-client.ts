@@ -2,7 +2,7 @@
 import type { Connection } from '../../../lib/client/connection/connection.ts'
 import { type ClientContext, Requests } from '../../../lib/client/connection/requests.ts'
 import { TimerWheel } from '../../../lib/client/core/timer-wheel.ts'
-import { type binary, type json, Namespace, utf8 } from '../../../lib/client/encoding.ts'
+import { type binary, type json, Namespace, utf8 } from '../../../lib/client/values/encoding.ts'
 import { WatchStream } from '../../../lib/client/watch/watch.ts'
 import { parseWatchOptions, type WatchOptions } from '../../../lib/client/watch/watch-options.ts'
 import { ClientWatches } from '../../../lib/client/watch/watches.ts'

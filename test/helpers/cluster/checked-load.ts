@@ -1,6 +1,6 @@
 // Callers that write continuously through one client, and checks that the store matches their results.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { type Client, op } from '../../../lib/client/client.ts'
 import { awaited } from '../time/awaited.ts'
 

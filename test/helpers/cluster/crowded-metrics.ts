@@ -1,6 +1,6 @@
 // The metrics of a node with as many and as awkward label values as its members and clients can cause.
 
-import { errorCodes } from '../../../lib/base/errors.ts'
+import { errorCodes } from '../../../lib/base/errors/errors.ts'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
 import type { PeerState } from '../../../lib/cluster/build-status.ts'
 import { FunctionMonitor } from '../../../lib/machine/run/function-monitor.ts'

@@ -2,7 +2,7 @@
 // its process. Unlike the built program it merges its state in the main thread, as each node of a source tree does.
 import { parseArgs } from 'node:util'
 import { type Logger, pino } from 'pino'
-import { errorText } from '../../../lib/base/usage-error.ts'
+import { errorText } from '../../../lib/base/errors/usage-error.ts'
 import { serverOptionTexts } from '../../../lib/options/option-texts.ts'
 import { createKvMachine } from '../../../lib/server/kv-server-machine.ts'
 import { locateNode } from '../../../lib/server/locate-node.ts'

@@ -1,7 +1,7 @@
 // A tree on a simulated directory that is killed, loses power and meets errors at any file operation, and a model of
 // what it may hold afterwards.
 import type { Env } from '../../../lib/base/env.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
 import { DirectoryImage } from '../../../lib/sim/disk/directory-image.ts'
 import { type DiskSettings, healthyDisk, noFaults, SimulatedDrive } from '../../../lib/sim/disk/disk-settings.ts'

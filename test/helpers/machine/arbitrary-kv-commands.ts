@@ -1,8 +1,8 @@
 // Key-value calls as fast-check commands, which run on the model and on the cluster and compare both.
 import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
-import type { Bounds } from '../../../lib/client/encoding.ts'
 import type { RangeOptions } from '../../../lib/client/options.ts'
+import type { Bounds } from '../../../lib/client/values/encoding.ts'
 import type { StopKind } from '../../../lib/sim/node/sim-node.ts'
 import type { Plain } from '../../state/kv/harness.ts'
 import { manyKeysArbitraries } from './arbitrary-kv-txns.ts'

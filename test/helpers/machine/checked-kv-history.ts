@@ -1,7 +1,7 @@
 // Compares each command that a key-value machine executes with the model.
 import { readU64, toHex } from '../../../lib/base/bytes.ts'
 import type { Done } from '../../../lib/base/env.ts'
-import type { StrettoError } from '../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { commandOffset, sessionIdBytes } from '../../../lib/protocol/record.ts'
 import type { Index, LogId } from '../../../lib/raft/types.ts'
 import { readCommands } from '../../../lib/state/kv/commands/command-table.ts'

@@ -1,5 +1,5 @@
 // The results of single commands in that of their record, as clients read them.
-import { type Fate, numberOfCode } from '../../../lib/base/errors.ts'
+import { type Fate, numberOfCode } from '../../../lib/base/errors/errors.ts'
 import type { CommandResult, RecordResult } from '../../../lib/protocol/command-result.ts'
 
 /** The result of command number `at` of a record that was not refused as a whole. */

@@ -1,7 +1,7 @@
 // A key-value machine on a simulated disk with a log, and a model of the store at every revision, to check
 // reads of past revisions.
 import type { Done, Env } from '../../../lib/base/env.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { type Command } from '../../../lib/protocol/kv/commands.ts'
 import { packScan, type Scan } from '../../../lib/protocol/kv/queries.ts'
 import { type MsgpackValue, pack, unpack } from '../../../lib/protocol/msgpack.ts'

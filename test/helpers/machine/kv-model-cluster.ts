@@ -1,5 +1,5 @@
 // A simulated cluster with a client, and a model of the store. Applies the same calls to both and compares them.
-import { type ErrorCode, StrettoError } from '../../../lib/base/errors.ts'
+import { type ErrorCode, StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Client } from '../../../lib/client/kv-client.ts'
 import { MemoryNet } from '../../../lib/network/memory-net.ts'
 import { SimCluster } from '../../../lib/sim/cluster.ts'

@@ -1,7 +1,7 @@
 // Writes for tests: applies them through a client and to the model, and formats both results alike.
 import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
-import { codeOfNumber } from '../../../lib/base/errors.ts'
+import { codeOfNumber } from '../../../lib/base/errors/errors.ts'
 import type { PutOptions } from '../../../lib/client/options.ts'
 import type { Entry } from '../../../lib/client/results.ts'
 import { type DeleteCommand, type NumberCommand, type PutCommand } from '../../../lib/protocol/kv/commands.ts'

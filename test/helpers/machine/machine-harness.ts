@@ -1,7 +1,7 @@
 // A log for state machines: sessions, records and blocks as from a leader, and a machine that counts its effects.
 import { toHex, writeU64 } from '../../../lib/base/bytes.ts'
 import type { Done } from '../../../lib/base/env.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { cutBlock } from '../../../lib/protocol/block.ts'
 import type { RecordResult } from '../../../lib/protocol/command-result.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'

@@ -1,9 +1,9 @@
 // A watch hub on a store that the test changes, with connections that it opens and closes, and a
 // checker for each watch.
 
-import { StrettoError } from '../../../lib/base/errors.ts'
-import { Namespace, utf8 } from '../../../lib/client/encoding.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { decodeEntry } from '../../../lib/client/results.ts'
+import { Namespace, utf8 } from '../../../lib/client/values/encoding.ts'
 import { type Batch, decodeChange } from '../../../lib/client/watch/watch-options.ts'
 import { packEntry, type Scan } from '../../../lib/protocol/kv/queries.ts'
 import { costOfChange, packWatch, readChanges } from '../../../lib/protocol/kv/watches.ts'

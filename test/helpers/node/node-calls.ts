@@ -1,6 +1,6 @@
 // Callers of one node. Checks that each gets one response with the outcome of its record, and that reads see
 // acknowledged writes.
-import { codeOfNumber } from '../../../lib/base/errors.ts'
+import { codeOfNumber } from '../../../lib/base/errors/errors.ts'
 import type { ReadConditions } from '../../../lib/node/node-parts.ts'
 import type { WriteResult } from '../../../lib/node/write-result.ts'
 import { packScan } from '../../../lib/protocol/kv/queries.ts'

@@ -1,6 +1,6 @@
 // Examples of all frames between nodes, and fast-check arbitraries that generate them.
 import fc from 'fast-check'
-import { errorCodes } from '../../../lib/base/errors.ts'
+import { errorCodes } from '../../../lib/base/errors/errors.ts'
 import { cutBlock } from '../../../lib/protocol/block.ts'
 import { writeMembership } from '../../../lib/protocol/membership.ts'
 import { type PeerFrame, refusalCodes } from '../../../lib/protocol/peer.ts'

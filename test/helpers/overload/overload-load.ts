@@ -1,7 +1,7 @@
 // Generates load beyond the capacity of a cluster, and measures the outcome of each call.
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
 import { type Client, connect } from '../../../lib/client/client.ts'
 

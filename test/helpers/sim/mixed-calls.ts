@@ -1,5 +1,5 @@
 // Two clients make bursts of every kind of call, which end in every way. Afterwards all accounts must be settled.
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { sleep } from '../../../lib/base/process/sleep.ts'
 import { Random } from '../../../lib/base/random.ts'
 import type { Client } from '../../../lib/client/kv-client.ts'

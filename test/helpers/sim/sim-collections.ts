@@ -1,6 +1,6 @@
 // Runs a test of collections against a simulated node, and records the requests of its client.
 import type { Test } from 'tap'
-import type { StrettoError } from '../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Client } from '../../../lib/client/kv-client.ts'
 import { PendingRead } from '../../../lib/client/read/read-queue.ts'
 import { storeCommand } from '../../../lib/client/store-requests.ts'

@@ -1,7 +1,7 @@
 // Producers and workers of job queues in a simulated cluster. Each worker is a process of its own.
 import type { Test } from 'tap'
 import type { Client } from '../../../lib/client/kv-client.ts'
-import type { StandardSchema } from '../../../lib/client/schema.ts'
+import type { StandardSchema } from '../../../lib/client/values/schema.ts'
 import { type ActiveJob, createQueue, type JobQueue, type WorkerOptions } from '../../../lib/queue/queue.ts'
 import { SimClients } from './sim-clients.ts'
 

@@ -1,6 +1,6 @@
 // A simulated cluster whose nodes need time for each request, and clients that can overload it.
 import { readU16 } from '../../../lib/base/bytes.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { clientFrameKind, framesOf } from '../../../lib/protocol/client.ts'
 import { commandOffset } from '../../../lib/protocol/record.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'

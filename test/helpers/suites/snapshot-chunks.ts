@@ -1,6 +1,6 @@
 // The test suite for sending snapshot chunks, for the real and the simulated transport.
 import type { Test } from 'tap'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { type ChunkAnswer, chunksInFlightMin, type Transport } from '../../../lib/network/transport.ts'
 import { type Chunk, chunkBytesMax } from '../../../lib/protocol/peer.ts'
 import type { MemberKey } from '../../../lib/raft/types.ts'

@@ -1,7 +1,7 @@
 // The test suite for the transport between members, over any `Net`.
 import type { Test } from 'tap'
 import type { Env } from '../../../lib/base/env.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Net } from '../../../lib/network/net.ts'
 import { PeerTransport, type PeerTransportOptions } from '../../../lib/network/peer-transport.ts'
 import type { ChunkAnswer, PeerInfo, TransportHandler } from '../../../lib/network/transport.ts'

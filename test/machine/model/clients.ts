@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { toHex } from '../../../lib/base/bytes.ts'
 import type { Env } from '../../../lib/base/env.ts'
-import { hasCode, StrettoError } from '../../../lib/base/errors.ts'
+import { hasCode, StrettoError } from '../../../lib/base/errors/errors.ts'
 import { sleep } from '../../../lib/base/process/sleep.ts'
 import { MachineClient } from '../../../lib/client/machine-client.ts'
 import { type CommandOptions, machineClient } from '../../../lib/machine/client.ts'

@@ -1,7 +1,7 @@
 // The requests that have reached the leader. Each answer and each fate must agree with the log.
 import assert from 'node:assert/strict'
 import { readU32, writeU32 } from '../../../lib/base/bytes.ts'
-import { codeOfNumber, hasCode, type StrettoError } from '../../../lib/base/errors.ts'
+import { codeOfNumber, hasCode, type StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { RefusedWrite, WriteDone, WriteResult } from '../../../lib/node/write-result.ts'
 import { type CommandResult, isForgotten, type RecordResult } from '../../../lib/protocol/command-result.ts'
 import { type Caller, callerOf, proposalOffset, withCaller } from '../../../lib/protocol/record.ts'

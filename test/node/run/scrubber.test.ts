@@ -1,6 +1,6 @@
 // The daily check of the state: which errors count as corruption.
 import { t } from 'tap'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Counters } from '../../../lib/node/counters.ts'
 import type { Node } from '../../../lib/node/node.ts'
 import { Scrubber, type ScrubberParts } from '../../../lib/node/run/scrubber.ts'

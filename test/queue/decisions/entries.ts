@@ -1,6 +1,7 @@
 // Builds what a worker reads from its queue, for the tests of the decisions that it takes without a cluster.
-import { encodeText } from '../../../lib/client/encoding.ts'
+
 import type { Entry } from '../../../lib/client/results.ts'
+import { encodeText } from '../../../lib/client/values/encoding.ts'
 import { ticketKey } from '../../../lib/queue/format/group-tickets.ts'
 import { encodeTerms, type Terms } from '../../../lib/queue/format/job-record.ts'
 import { dueTimeOf, linePrefix, parseWaiting, rankOf, sectionOf } from '../../../lib/queue/format/queue-keys.ts'

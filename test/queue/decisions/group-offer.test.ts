@@ -1,6 +1,6 @@
 // Which jobs of its line a group can start.
 import t from 'tap'
-import { encodeText } from '../../../lib/client/encoding.ts'
+import { encodeText } from '../../../lib/client/values/encoding.ts'
 import type { Terms } from '../../../lib/queue/format/job-record.ts'
 import type { Candidate } from '../../../lib/queue/store/job-table.ts'
 import type { GroupState } from '../../../lib/queue/worker/group-state.ts'

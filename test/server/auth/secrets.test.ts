@@ -1,6 +1,6 @@
 // The queue in which passwords wait for their hashes.
 import { t } from 'tap'
-import type { StrettoError } from '../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Secrets } from '../../../lib/server/auth/secrets.ts'
 
 t.test('the queue has all its room again, however earlier logins have ended', async t => {

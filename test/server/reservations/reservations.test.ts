@@ -1,7 +1,7 @@
 // The reservations of a leader: their order, their limits, and which writes they concern.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { cmp, op } from '../../../lib/client/client.ts'
 import { Footprint } from '../../../lib/protocol/kv/footprint.ts'
 import { holdMsMax, holdMsOf, packRelease, packReserve } from '../../../lib/protocol/kv/reservation.ts'

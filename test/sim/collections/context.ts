@@ -1,5 +1,5 @@
 // What all simulated processes of one run share: the model, the users, and a tally of what has happened.
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Client } from '../../../lib/client/kv-client.ts'
 import type { ClientOptions } from '../../../lib/client/options.ts'
 import type { SimCluster } from '../../../lib/sim/cluster.ts'

@@ -1,5 +1,5 @@
 // Nodes that refuse the extension of a query, and a watch of several observations, as release 0.5.0 does.
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { malformedQueryText } from '../../../lib/protocol/kv/indexes/bounds.ts'
 import { decodeReadRequests } from '../../../lib/protocol/kv/queries.ts'
 import { malformedIndexWatchText, readWatch } from '../../../lib/protocol/kv/watches.ts'

@@ -1,6 +1,6 @@
 // Asks one replica for its indexes at the end of a run: they must be those of the model, and pass their own check.
-import { isDataLoss } from '../../../lib/base/data-loss.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { isDataLoss } from '../../../lib/base/errors/error-causes.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import {
   type IndexInspection,
   packIndexInspection,

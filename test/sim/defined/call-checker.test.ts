@@ -1,6 +1,6 @@
 // The checker of calls reports each kind of answer that contradicts the committed history.
 import { t } from 'tap'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { callKind, packCall } from '../../../lib/machine/calls.ts'
 import { CallChecker } from '../../../lib/sim/defined/call-checker.ts'
 import { CommittedHistory, fingerprintOf } from '../../../lib/sim/defined/committed-history.ts'

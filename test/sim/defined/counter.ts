@@ -1,5 +1,5 @@
 // A counter as a defined machine. Each command depends on the one before it, so any changeset on a wrong state shows.
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { defineMachine, effect, table, timer } from '../../../lib/machine/machine.ts'
 import { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
 import type { DefinedScenario } from '../../helpers/sim/defined-scenario.ts'

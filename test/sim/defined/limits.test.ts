@@ -1,6 +1,6 @@
 // Whole nodes and real clients at the limits of records, unapplied bytes and credit, with a fault at that moment.
 import { t } from 'tap'
-import type { StrettoError } from '../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
 import { defineMachine, effect, table, timer } from '../../../lib/machine/machine.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'

@@ -1,5 +1,5 @@
 // A queue drains although its quota is full, and its most urgent jobs can end only after the others have made room.
-import { hasCode } from '../../../lib/base/errors.ts'
+import { hasCode } from '../../../lib/base/errors/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
 import { type ActiveJob, createQueue, type WorkerOptions } from '../../../lib/queue/queue.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'

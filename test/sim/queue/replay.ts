@@ -1,5 +1,5 @@
 // Replays the history of a store on the model: each revision must be a step that the model allows, with its result.
-import { decodeText } from '../../../lib/client/encoding.ts'
+import { decodeText } from '../../../lib/client/values/encoding.ts'
 import type { Batch } from '../../../lib/client/watch/watch-options.ts'
 import { decodeJob, decodeTerms, type JobRecord } from '../../../lib/queue/format/job-record.ts'
 import {

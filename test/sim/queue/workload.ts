@@ -1,7 +1,7 @@
 // Random calls on one queue, by processes with different clocks, schemas and releases that die, stall and stop. At the
 // end a new worker must drain the queue, and the history of the store and all answers must agree with the model.
 import * as v from 'valibot'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Client } from '../../../lib/client/kv-client.ts'
 import type { Batch } from '../../../lib/client/watch/watch-options.ts'
 import {

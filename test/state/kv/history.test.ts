@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
-import { type ErrorCode, numberOfCode } from '../../../lib/base/errors.ts'
+import { type ErrorCode, numberOfCode } from '../../../lib/base/errors/errors.ts'
 import { type Command } from '../../../lib/protocol/kv/commands.ts'
 import { packScan } from '../../../lib/protocol/kv/queries.ts'
 import { type MsgpackValue, pack, unpack } from '../../../lib/protocol/msgpack.ts'

@@ -1,6 +1,6 @@
 // The reference model of the key-value store for unit tests, and random commands for the machine and the model.
 import fc from 'fast-check'
-import { numberOfCode } from '../../../lib/base/errors.ts'
+import { numberOfCode } from '../../../lib/base/errors/errors.ts'
 import type { Command, TxnOperation } from '../../../lib/protocol/kv/commands.ts'
 import type { LeaseId } from '../../../lib/protocol/kv/fields.ts'
 import { type MsgpackValue, unpack } from '../../../lib/protocol/msgpack.ts'

@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { compareBytes, toHex } from '../../../lib/base/bytes.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { type MsgpackValue, unpack } from '../../../lib/protocol/msgpack.ts'
 import { readEntryRow, writeEntry } from '../../../lib/state/kv/table/entry-row.ts'
 import {

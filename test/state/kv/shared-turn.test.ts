@@ -1,6 +1,6 @@
 // All long reads of a node share one turn, and stop reading when their callers have left.
 import { t } from 'tap'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { ReadRequest } from '../../../lib/protocol/kv/queries.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
 import { RangeCursor } from '../../../lib/storage/lsm/range-cursor.ts'

@@ -1,6 +1,6 @@
 // Options of operations and comparisons that follow the rules of etcd.
 import { t } from 'tap'
-import { numberOfCode } from '../../../lib/base/errors.ts'
+import { numberOfCode } from '../../../lib/base/errors/errors.ts'
 import {
   type Command,
   type DeleteCommand,

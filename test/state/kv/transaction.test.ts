@@ -1,6 +1,6 @@
 // Commands that change several keys: atomic, at one revision, limited in size; and faults known from other stores.
 import { t } from 'tap'
-import { type ErrorCode, numberOfCode } from '../../../lib/base/errors.ts'
+import { type ErrorCode, numberOfCode } from '../../../lib/base/errors/errors.ts'
 import type {
   Command,
   PackedComparison,

@@ -14,9 +14,9 @@ import {
   stateDirectory
 } from '../../../lib/backup/objects/object-names.ts'
 import { readListPage } from '../../../lib/backup/stores/s3-store.ts'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
+import { UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
 import { MemoryBucket } from '../../helpers/sim/object-store.ts'
 
 const generation = { cluster: 'a'.repeat(32), number: 3 }

@@ -1,6 +1,6 @@
 // Which merges run, and when, in a state of gigabytes while writes never pause.
 import { t } from 'tap'
-import { StrettoError } from '../../../lib/base/errors.ts'
+import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { MergePlanner } from '../../../lib/storage/lsm/merge-plan.ts'
 import type { SortedTable } from '../../../lib/storage/lsm/table.ts'
 import type { Run, TreePartition, TreeVersion } from '../../../lib/storage/lsm/version.ts'

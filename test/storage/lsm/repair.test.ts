@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
-import { isDataLoss } from '../../../lib/base/data-loss.ts'
+import { isDataLoss } from '../../../lib/base/errors/error-causes.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
 import type { PartitionCheck } from '../../../lib/storage/lsm/tree.ts'

@@ -1,6 +1,6 @@
 // Splits a doc comment into the parts that the reference shows.
 import type { Checker, Symbol as TypeSymbol } from 'typescript/unstable/sync'
-import { errorCodes } from '../../../lib/base/errors.ts'
+import { errorCodes } from '../../../lib/base/errors/errors.ts'
 import { markAsCode } from './markdown.ts'
 
 export interface DocComment {

@@ -10,8 +10,12 @@ const cheapSecondsMax = 0.5
  */
 export const strongFiles: readonly string[] = Object.entries({
   backup: 'prepared-location uploader',
-  client: 'interleavings lock-holders released-resources resolve seen-state tentative-read transact-unawaited',
+  client: 'interleavings released-resources',
+  'client/connection': 'seen-state',
   'client/contention': 'failed-commits',
+  'client/lock': 'lock-holders',
+  'client/txn': 'tentative-read transact-unawaited',
+  'client/write': 'resolve',
   collection: 'declarations equal-keys live scans transactions',
   embedded: 'defined-machine embed',
   'embedded/thread': 'port-fetch',

@@ -1,5 +1,5 @@
 // Tells a node which indexes its applied state can serve, so that it can decide about readiness and leadership.
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import type { MachineIndexes, TableIndexDeclaration } from '../../../state/machine-indexes.ts'
 import type { MachineHost } from '../host.ts'
 import type { AppliedRows, StoredRows } from '../rows/stored-rows.ts'

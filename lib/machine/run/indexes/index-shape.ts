@@ -2,9 +2,10 @@
 //
 // A definition is the name of the table and the stored fields, such as `users tenant email~`. It identifies the index,
 // so renaming an index or making it unique builds nothing. A position is one part for each field, and the row's key.
+
+import { rejectUnknownOptions } from '../../../base/arguments.ts'
 import { isBytes } from '../../../base/bytes.ts'
-import { refuseInput } from '../../../base/errors.ts'
-import { rejectUnknownOptions } from '../../../client/options.ts'
+import { refuseInput } from '../../../base/errors/errors.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { machineNamePattern } from '../../define.ts'
 import { areStoredFields, pathOfField } from '../../index-fields.ts'

@@ -6,11 +6,11 @@
 
 import { equalBytes } from '../../../base/bytes.ts'
 import type { Cancel, Env } from '../../../base/env.ts'
-import { asStrettoError, type StrettoError } from '../../../base/errors.ts'
+import { asStrettoError, type StrettoError } from '../../../base/errors/errors.ts'
 import { turnMs } from '../../../base/follow-ups.ts'
+import { WatcherIndex } from '../../../base/structures/watcher-index.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import { InterruptedRead } from '../../../state/application/incomplete-read.ts'
-import { WatcherIndex } from '../../../state/kv/watch/watcher-index.ts'
 import type { WatchFeed, WatchSink } from '../../../state/watch-feed.ts'
 import type { StoredRange } from '../rows/keys.ts'
 import type { AppliedRows, StoredRows } from '../rows/stored-rows.ts'

@@ -4,7 +4,7 @@
 // is the wrong one. So a task begins its wait again only if that ends before the date at which it was stored, and it
 // resumes the original wait if the clocks return. A step back therefore makes no task early, and at most doubles a
 // wait. A timer with a fixed date always waits for that date.
-import { formatDuration } from '../../../base/duration-text.ts'
+import { formatDuration } from '../../../base/text/duration-text.ts'
 import type { ExecutionTerms } from '../../../state/executor.ts'
 import { packValue } from '../../values.ts'
 import { keySpace, rangeUnder } from '../rows/keys.ts'

@@ -1,6 +1,7 @@
 // One call of the handler of an effect. It ends once: with a value, an error or its timeout.
-import { formatDuration } from '../../../base/duration-text.ts'
+
 import type { Cancel, Env } from '../../../base/env.ts'
+import { formatDuration } from '../../../base/text/duration-text.ts'
 import { checkSize } from '../../../protocol/kv/fields.ts'
 import type { EffectFailure } from '../../definition.ts'
 import { nestingMax, packValue, sizeLimits, unpackValue } from '../../values.ts'

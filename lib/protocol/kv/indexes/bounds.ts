@@ -1,6 +1,6 @@
 // The bounds of a field in a query of an index. Each is packed as [relation, value].
 import { isBytes } from '../../../base/bytes.ts'
-import { refuseInput } from '../../../base/errors.ts'
+import { refuseInput } from '../../../base/errors/errors.ts'
 import type { MsgpackValue } from '../../msgpack.ts'
 import { malformedError, readList, readNumber } from '../fields.ts'
 import { checkValueOf, type FieldValue, readFieldValue } from './definition.ts'

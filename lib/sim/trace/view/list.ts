@@ -1,6 +1,6 @@
 // The event list at the side. Only the visible rows are in the document.
 
-import { partitionPoint } from '../../../base/binary-search.ts'
+import { partitionPoint } from '../../../base/structures/binary-search.ts'
 import type { TraceEvent } from '../events.ts'
 import type { BrowserWindow, PageElement } from './dom-types.ts'
 import { type Moment, timeText } from './event-list.ts'

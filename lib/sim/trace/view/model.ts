@@ -1,7 +1,7 @@
 // Converts a recording into the form that is painted: the states of each node over time, messages in order, and rows of
 // faults.
 
-import { partitionPoint } from '../../../base/binary-search.ts'
+import { partitionPoint } from '../../../base/structures/binary-search.ts'
 import type { Role } from '../../../raft/types.ts'
 import type { Recording, TracedCall, TracedFault, TracedMessage, TraceEvent } from '../events.ts'
 import { type Moment, momentsOf } from './event-list.ts'

@@ -1,6 +1,6 @@
 // Paints the lines of the nodes: roles, terms, restarts, stalls and commit indexes.
 
-import { partitionPoint } from '../../../base/binary-search.ts'
+import { partitionPoint } from '../../../base/structures/binary-search.ts'
 import type { CanvasContext } from './dom-types.ts'
 import { gutter, margin, type Scene, xOf } from './layout.ts'
 import { type IndexChange, type NodeLine, type RoleSpan } from './model.ts'

@@ -1,6 +1,7 @@
 // A set of keys as sorted ranges that neither overlap nor touch, so that one binary search decides whether it covers a
 // key or a range.
-import { partitionPoint } from '../../../base/binary-search.ts'
+import { endOfTextPrefix } from '../../../base/bytes.ts'
+import { partitionPoint } from '../../../base/structures/binary-search.ts'
 
 /** Bounds as latin1 text, whose order is that of the bytes. `to` is exclusive; null for no end. */
 export interface TextRange {
@@ -80,12 +81,4 @@ export function rangeOfKey(key: string): TextRange {
 
 export function textRangeOfPrefix(prefix: string): TextRange {
   return { from: prefix, to: endOfTextPrefix(prefix) }
-}
-
-/** The first key after all that begin with `prefix`; null where there is none. */
-export function endOfTextPrefix(prefix: string): string | null {
-  let length = prefix.length
-  while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--
-  if (length === 0) return null
-  return prefix.slice(0, length - 1) + String.fromCharCode(prefix.charCodeAt(length - 1) + 1)
 }

@@ -1,5 +1,5 @@
 // Checks reads and watches against the current permissions of their user: when they begin, and after each change.
-import type { StrettoError } from '../../../base/errors.ts'
+import type { StrettoError } from '../../../base/errors/errors.ts'
 import { decodeReadRequests } from '../../../protocol/kv/queries.ts'
 import type { Caller } from '../../../protocol/record.ts'
 import type { StateTable } from '../table/state-table.ts'

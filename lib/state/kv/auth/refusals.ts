@@ -2,7 +2,7 @@
 // needs read permission, including a failed condition and a counter, which both answer with the current value.
 
 import { unreachable } from '../../../base/assert.ts'
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import type { AuthChange } from '../../../protocol/kv/auth.ts'
 import type { Fencing } from '../../../protocol/kv/commands.ts'
 import type { LeaseId } from '../../../protocol/kv/fields.ts'

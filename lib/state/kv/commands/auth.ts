@@ -1,6 +1,6 @@
 // The commands that change users, roles and tokens. A refused one changes nothing, and its answer holds the reason.
 import { isBytes } from '../../../base/bytes.ts'
-import type { ErrorCode } from '../../../base/errors.ts'
+import type { ErrorCode } from '../../../base/errors/errors.ts'
 import { type AuthChange, type AuthCommand, access, type Permission, rootRole } from '../../../protocol/kv/auth.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { type AuthTable, sameKeys, type Token, type User, type UserRole } from '../auth/auth-table.ts'

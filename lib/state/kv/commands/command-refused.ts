@@ -1,6 +1,6 @@
 // How a command ends without any effect.
-import type { ErrorCode } from '../../../base/errors.ts'
-import { quote } from '../../../base/message-text.ts'
+import type { ErrorCode } from '../../../base/errors/errors.ts'
+import { quote } from '../../../base/errors/message-text.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 
 /** Ends a command without effect; the code is returned to the client. */

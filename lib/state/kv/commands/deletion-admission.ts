@@ -11,7 +11,7 @@
 // the entries. If that takes more than one turn, it asks the client to retry, and the next attempt gets the result.
 import { crc32 } from '../../../base/checksum/crc32.ts'
 import type { Env } from '../../../base/env.ts'
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import { hasEffect } from '../../../protocol/kv/command-effects.ts'
 import { type Command, type TxnCommand, type TxnOperation, touchedKeysMax } from '../../../protocol/kv/commands.ts'

@@ -3,7 +3,7 @@
 import { assert } from '../../../base/assert.ts'
 import { isBytes, readU16 } from '../../../base/bytes.ts'
 import type { Done, EagerDone, Env } from '../../../base/env.ts'
-import { asStrettoError, StrettoError } from '../../../base/errors.ts'
+import { asStrettoError, StrettoError } from '../../../base/errors/errors.ts'
 import type { SharedTurn } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'

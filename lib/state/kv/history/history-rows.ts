@@ -1,6 +1,6 @@
 // Reads history rows: the versions of a key and when they were replaced (layout: `row-format.ts`).
 import { isBytes } from '../../../base/bytes.ts'
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import { type MsgpackValue, unpack } from '../../../protocol/msgpack.ts'
 import type { CursorRange } from '../../../storage/rows/merging-cursor.ts'

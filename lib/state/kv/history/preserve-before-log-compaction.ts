@@ -5,9 +5,9 @@
 // most of those versions were then replaced soon after the compaction revision, so only the oldest part of the history
 // needs them. `isShorteningWorthwhile` decides when that part is given up instead.
 import { isBytes } from '../../../base/bytes.ts'
-import { isCorruption } from '../../../base/data-loss.ts'
 import type { EagerDone } from '../../../base/env.ts'
-import { asStrettoError } from '../../../base/errors.ts'
+import { isCorruption } from '../../../base/errors/error-causes.ts'
+import { asStrettoError } from '../../../base/errors/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import type { Index } from '../../../raft/types.ts'

@@ -4,7 +4,7 @@
 // The work depends on the blocks alone, not on the length of the history: the records name the keys that have changed,
 // and only the rows of those keys are read.
 import type { EagerDone, Env } from '../../../base/env.ts'
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'

@@ -1,7 +1,7 @@
 // Loads the values of past versions from the log, or from recorded effects where the commands do not contain them.
 import { isBytes, readU16 } from '../../../base/bytes.ts'
 import type { EagerDone } from '../../../base/env.ts'
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import type { SharedTurn } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
 import type { Command } from '../../../protocol/kv/commands.ts'

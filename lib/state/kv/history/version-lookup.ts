@@ -5,7 +5,7 @@
 // one atomic step, and the lookup searches in that order. If compaction is faster, the version or its record is not
 // found: the caller detects that by checking the compaction revision afterwards.
 import type { EagerDone } from '../../../base/env.ts'
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import type { SharedTurn } from '../../../base/in-turns.ts'
 import { fieldsPerVersion, revisionOfHistory } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'

@@ -3,7 +3,7 @@
 //   position   [pass, next key, revision, sums]
 import { isBytes, readU32, writeU32 } from '../../../base/bytes.ts'
 import { crc32 } from '../../../base/checksum/crc32.ts'
-import { refuseInput } from '../../../base/errors.ts'
+import { refuseInput } from '../../../base/errors/errors.ts'
 import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import { pack, unpack } from '../../../protocol/msgpack.ts'
 import type { Version } from '../table/version.ts'

@@ -5,11 +5,11 @@
 //
 // An observation comes back from a client. Its positions lie within whichever namespace the request names, so a forged
 // one reaches nothing that its user may not read.
-import { isBytes } from '../../../base/bytes.ts'
+import { endOfTextPrefix, isBytes } from '../../../base/bytes.ts'
 import { malformedError, readList, readNumber } from '../../../protocol/kv/fields.ts'
 import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import { pack, unpack } from '../../../protocol/msgpack.ts'
-import { endOfTextPrefix, type TextRange } from '../auth/key-ranges.ts'
+import type { TextRange } from '../auth/key-ranges.ts'
 import { type BoundedRange, hiddenKind } from './hidden-keys.ts'
 import type { IndexTable } from './index-table.ts'
 

@@ -5,13 +5,13 @@
 // sort key, which is the rest. Any other query has one range and an empty head. A result is in the order of its sort
 // keys, and a cursor holds a sort key. So the cursor of a query with choices stays valid when the choices change.
 
-import { refuseInput } from '../../../base/errors.ts'
+import { endOfTextPrefix } from '../../../base/bytes.ts'
+import { refuseInput } from '../../../base/errors/errors.ts'
 import { checkBound, type IndexBound, malformedQueryText } from '../../../protocol/kv/indexes/bounds.ts'
 import { checkValueOf, type FieldValue } from '../../../protocol/kv/indexes/definition.ts'
 import { type FieldChoice, noExtension } from '../../../protocol/kv/indexes/extension.ts'
 import type { IndexQuery } from '../../../protocol/kv/indexes/query.ts'
 import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
-import { endOfTextPrefix } from '../auth/key-ranges.ts'
 import type { DeclaredIndex } from './declared-index.ts'
 import { type BoundedRange, boundedRangeOf } from './hidden-keys.ts'
 import { type RuleField, toScalar } from './index-rule.ts'

@@ -1,6 +1,6 @@
 // The leases in the order of their deadlines. A renewed or removed lease leaves a stale entry in the heap, which is
 // skipped later. That is cheap, because most leases belong to keys that are rewritten, and never reach the top.
-import { Heap } from '../../../base/heap.ts'
+import { Heap } from '../../../base/structures/heap.ts'
 import { compareLeaseIds } from '../../../protocol/kv/fields.ts'
 import type { GrantedLease } from './lease.ts'
 

@@ -2,7 +2,7 @@
 //
 // Each step moves at most one cursor by one row, so a search can pause anywhere. A range decodes the key of an entry
 // only when somebody asks for it, so entries that are only counted or skipped cost no string.
-import { Heap } from '../../../base/heap.ts'
+import { Heap } from '../../../base/structures/heap.ts'
 import type { RangeCursor } from '../../../storage/lsm/range-cursor.ts'
 import { userKeyAt } from '../../../storage/rows/row-format.ts'
 import type { EntryFilter } from '../indexes/entry-filter.ts'

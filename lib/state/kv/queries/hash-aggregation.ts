@@ -1,8 +1,8 @@
 // Groups the matches of a query by any fields of its index. The entries of such a group are not adjacent, so all groups
 // stay in memory until the walk has ended.
-import { refuseInput, StrettoError } from '../../../base/errors.ts'
-import { Heap } from '../../../base/heap.ts'
-import { ShardedMap } from '../../../base/sharded-map.ts'
+import { refuseInput, StrettoError } from '../../../base/errors/errors.ts'
+import { Heap } from '../../../base/structures/heap.ts'
+import { ShardedMap } from '../../../base/structures/sharded-map.ts'
 import type { QuerySummary } from '../../../protocol/kv/indexes/extension.ts'
 import { answerRecordsMax } from '../../../protocol/kv/indexes/query.ts'
 import { DecimalSum } from '../indexes/decimal-sum.ts'

@@ -6,9 +6,9 @@
 // cannot be left out: later revisions need them too, so without them the whole state is replaced. Rows that every
 // start needs have copies.
 import { concatBytes } from '../../../base/bytes.ts'
-import { isLostSector } from '../../../base/data-loss.ts'
 import type { Done, EagerDone, Env } from '../../../base/env.ts'
-import { asStrettoError, StrettoError } from '../../../base/errors.ts'
+import { isLostSector } from '../../../base/errors/error-causes.ts'
+import { asStrettoError, StrettoError } from '../../../base/errors/errors.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import { packScan } from '../../../protocol/kv/queries.ts'
 import { readPageContent } from '../../../protocol/kv/read-page.ts'

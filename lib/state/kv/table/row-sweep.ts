@@ -1,7 +1,7 @@
 // Background sweep over a range of rows: visits a small slice at a time, pauses after each, and deletes the rows that
 // `decide` selects. It skips corrupt rows, so that they do not keep the log from being compacted.
 import type { EagerDone, Env } from '../../../base/env.ts'
-import { asStrettoError } from '../../../base/errors.ts'
+import { asStrettoError } from '../../../base/errors/errors.ts'
 import { RowBatch } from '../../../storage/lsm/batch.ts'
 import type { ReadErrorTest } from '../../../storage/lsm/table-cursor.ts'
 import type { RowRange } from '../../../storage/rows/row-format.ts'

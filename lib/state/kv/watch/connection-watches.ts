@@ -3,7 +3,8 @@
 // Nothing is queued for a watch. A watch without credit, or whose connection is full, keeps its position and falls
 // behind. It catches up from the buffer of the latest changes, else from the history. If the history has been
 // compacted, it restarts with the current entries.
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
+import { WatcherIndex } from '../../../base/structures/watcher-index.ts'
 import { readWatch } from '../../../protocol/kv/watches.ts'
 import type { Caller } from '../../../protocol/record.ts'
 import type { WatchRecipient } from '../../../protocol/watch.ts'
@@ -13,7 +14,6 @@ import type { PackedRevision } from './change-buffer.ts'
 import { InitialStateSender, newInitialState } from './initial-state.ts'
 import type { WatchHubView } from './types.ts'
 import { ServedWatch, type WatchDelivery } from './watch.ts'
-import { WatcherIndex } from './watcher-index.ts'
 
 const creditMax = 67_108_864
 /** Longest work in one turn of the event loop, in milliseconds. */

@@ -1,6 +1,6 @@
 // Sends the current entries to a watch, page by page, all from one revision.
 import type { Cancel } from '../../../base/env.ts'
-import { asStrettoError, StrettoError } from '../../../base/errors.ts'
+import { asStrettoError, StrettoError } from '../../../base/errors/errors.ts'
 import { keyBytes } from '../../../protocol/kv/key-text.ts'
 import { readEntry } from '../../../protocol/kv/queries.ts'
 import { keyAfter } from '../../../protocol/kv/watches.ts'

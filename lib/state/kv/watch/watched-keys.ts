@@ -1,5 +1,5 @@
 // Decides which keys a watch follows: a range without the keys of indexes, or what a query of an index has observed.
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { WatchQuery } from '../../../protocol/kv/watches.ts'
 import type { Caller } from '../../../protocol/record.ts'

@@ -1,6 +1,6 @@
 // Writes the tables of a new tree from rows that arrive in order: each row is written once, and
 // nothing has to be merged.
-import { StrettoError } from '../../../base/errors.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
 import { treeLimits } from '../../lsm/limits.ts'
 import { emptyManifest, type PartitionRecord, type TreeManifest } from '../../lsm/manifest.ts'
 import { compareToKey, rowHeaderBytes, toBuffer, writeRow } from '../../lsm/row.ts'

@@ -1,6 +1,6 @@
 // The LevelDB in which older releases keep the key-value state. It is only read.
-import { isDiskFull } from '../../../base/disk-full.ts'
-import { isError, StrettoError } from '../../../base/errors.ts'
+import { isDiskFull } from '../../../base/errors/error-causes.ts'
+import { isError, StrettoError } from '../../../base/errors/errors.ts'
 import { createDatabase } from '../../leveldb/create-database.ts'
 import type { LevelDatabase } from '../../leveldb/level-database.ts'
 

@@ -1,7 +1,7 @@
 // Stores the persistent node metadata: writes changes to the two slots in turn, so that one of them is always valid.
 import { assert } from '../../../base/assert.ts'
 import { type Cancel, type Done, type Env, failCallback } from '../../../base/env.ts'
-import type { StrettoError } from '../../../base/errors.ts'
+import type { StrettoError } from '../../../base/errors/errors.ts'
 import { type MachineMark, machineMismatch, markOf } from '../../../base/machine-mark.ts'
 import {
   type ChainedLogId,

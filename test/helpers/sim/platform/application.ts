@@ -1,7 +1,7 @@
 // The process of an instance that runs the program of the recipes: it starts its store, uses `store.db` from the first
 // moment on, exits on `ended`, and stops the store at SIGTERM. All of that is the production code of `lib/embedded/`.
 import type { Env } from '../../../../lib/base/env.ts'
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { sleep } from '../../../../lib/base/process/sleep.ts'
 import type { Client } from '../../../../lib/client/kv-client.ts'
 import type { LinkedServer } from '../../../../lib/embedded/controlled-server.ts'

@@ -1,5 +1,5 @@
 // Clients that write all the time, with a record of what the cluster has acknowledged to them.
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { Client } from '../../../../lib/client/kv-client.ts'
 import type { SimCluster } from '../../../../lib/sim/cluster.ts'
 import { SimulatedCaller } from '../../../../lib/sim/workload/workload.ts'

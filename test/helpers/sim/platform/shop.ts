@@ -1,7 +1,7 @@
 // What real programs add to the recipes: a worker that sends mails, and users whose addresses a later deploy makes
 // unique.
 import type { Env } from '../../../../lib/base/env.ts'
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { sleep } from '../../../../lib/base/process/sleep.ts'
 import type { Client } from '../../../../lib/client/kv-client.ts'
 import { createCollection } from '../../../../lib/collection/collection.ts'

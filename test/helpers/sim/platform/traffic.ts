@@ -3,7 +3,7 @@
 // After each switch of traffic, no visitor waits for more than 10 s or gets an error, whenever SIGTERM comes. Each
 // visit is counted exactly once, each switch takes one restore, and no process exits by itself. A crash, faults of the
 // bucket and a program that awaits the store before it listens may lengthen the wait, but cause no error either.
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import { Fleet, probeMs } from './fleet.ts'
 import { firstRelease, type Instance, type Release } from './instance.ts'

@@ -1,6 +1,6 @@
 // Clients that use whichever instance answers, as the applications in them do, and that never pause. They record what
 // each cluster has acknowledged, and check that against what the manual promises.
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { Client } from '../../../../lib/client/kv-client.ts'
 import { fewestVoters } from '../../../../lib/raft/membership.ts'
 import { check } from '../../../../lib/sim/oracle/violation.ts'

@@ -1,5 +1,5 @@
 // The other workers look for the claims of a worker once, when its registration ends. So a later claim must be refused.
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { createQueue } from '../../../../lib/queue/queue.ts'
 import { JobTable } from '../../../../lib/queue/store/job-table.ts'
 import { readQueueFront } from '../../../../lib/queue/worker/queue-front.ts'

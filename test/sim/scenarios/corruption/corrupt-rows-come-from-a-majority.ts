@@ -1,5 +1,5 @@
 // A repair takes the rows that a majority has: the state of the member that is asked first may differ unnoticed.
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { keyValueMachines } from '../../../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../../lib/sim/oracle/violation.ts'

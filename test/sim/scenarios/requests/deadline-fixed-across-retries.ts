@@ -1,5 +1,5 @@
 // The client converts `notAfter` to a cluster time once, so that a retry does not extend the deadline.
-import type { StrettoError } from '../../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { Client } from '../../../../lib/client/kv-client.ts'
 import { keyValueMachines } from '../../../../lib/sim/node/machines.ts'
 import { check } from '../../../../lib/sim/oracle/violation.ts'

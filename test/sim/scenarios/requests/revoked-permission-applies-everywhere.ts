@@ -1,5 +1,5 @@
 // A revoked right ends at its position in the log, for pending commands at any node and for watches.
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { Client } from '../../../../lib/client/kv-client.ts'
 import { op } from '../../../../lib/client/txn/operations.ts'
 import { keyValueMachines } from '../../../../lib/sim/node/machines.ts'

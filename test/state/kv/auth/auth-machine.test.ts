@@ -2,7 +2,7 @@
 // and snapshots.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { numberOfCode } from '../../../../lib/base/errors.ts'
+import { numberOfCode } from '../../../../lib/base/errors/errors.ts'
 import { type AuthChange, type AuthQuery, access } from '../../../../lib/protocol/kv/auth.ts'
 import type { Command } from '../../../../lib/protocol/kv/commands.ts'
 import { packScan, type ReadRequest } from '../../../../lib/protocol/kv/queries.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import type { Test } from 'tap'
-import { codeOfNumber } from '../../../../lib/base/errors.ts'
+import { codeOfNumber } from '../../../../lib/base/errors/errors.ts'
 import type { Outcome } from '../../../../lib/protocol/command-result.ts'
 import type { Command, PackedComparison, TxnOperation } from '../../../../lib/protocol/kv/commands.ts'
 import {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { t } from 'tap'
-import type { StrettoError } from '../../../../lib/base/errors.ts'
+import type { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { type Command, packCommand } from '../../../../lib/protocol/kv/commands.ts'
 import type { IndexResult } from '../../../../lib/protocol/kv/indexes/query.ts'
 import { readEntry } from '../../../../lib/protocol/kv/queries.ts'

@@ -1,6 +1,6 @@
 // The life of an index: its declaration, its build beside bad records, its drop, and lost rows.
 import { t } from 'tap'
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import { type Command, packCommand } from '../../../../lib/protocol/kv/commands.ts'
 import { readIndexCheckPage } from '../../../../lib/protocol/kv/indexes/inspection.ts'
 import { pack, unpack } from '../../../../lib/protocol/msgpack.ts'

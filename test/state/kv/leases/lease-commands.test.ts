@@ -2,7 +2,7 @@
 
 import fc from 'fast-check'
 import { t } from 'tap'
-import { numberOfCode } from '../../../../lib/base/errors.ts'
+import { numberOfCode } from '../../../../lib/base/errors/errors.ts'
 import type { Outcome } from '../../../../lib/protocol/command-result.ts'
 import {
   type Command,

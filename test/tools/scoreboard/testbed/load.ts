@@ -1,6 +1,6 @@
 // Makes calls on a testbed, and keeps when and how each one has ended.
 import { quantileOf } from '../../../../bench/runner/spread.ts'
-import { StrettoError } from '../../../../lib/base/errors.ts'
+import { StrettoError } from '../../../../lib/base/errors/errors.ts'
 import type { Random } from '../../../../lib/base/random.ts'
 import { sumOf } from '../compare.ts'
 import { type Figures, incidents } from '../scenario.ts'

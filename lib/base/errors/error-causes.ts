@@ -1,0 +1,49 @@
+// Tells from an error and its causes what has failed: the data on a disk, its space, or the supply of descriptors.
+import { isError, StrettoError } from './errors.ts'
+
+/** An error of an application may be its own cause. */
+const causesMax = 16
+
+/** Returns the error itself and its causes, the outermost first. */
+export function causesOf(error: unknown): (Error & { readonly code?: unknown })[] {
+  const causes: Error[] = []
+  for (let at = error; isError(at) && causes.length < causesMax; at = at.cause) causes.push(at)
+  return causes
+}
+
+/** Other read errors, for example of a process with too many open files, say nothing about the data. */
+export function isLostSector({ cause }: StrettoError): boolean {
+  return isError(cause) && (cause as { readonly code?: unknown }).code === 'EIO'
+}
+
+/** True if the data that were read are corrupt. */
+export function isCorruption(error: unknown): error is StrettoError {
+  return error instanceof StrettoError && error.code === 'CORRUPT'
+}
+
+/** True if the data that could not be read are corrupt, or in a sector that the disk refuses to read. */
+export function isDataLoss(error: unknown): error is StrettoError {
+  return isCorruption(error) || (error instanceof StrettoError && error.code === 'UNAVAILABLE' && isLostSector(error))
+}
+
+const diskFullCodes: readonly unknown[] = ['NO_SPACE', 'ENOSPC', 'EDQUOT']
+/** LevelDB reports the text of the system error without its code. */
+const diskFullText = /no space left|quota exceeded/i
+
+/** True if the disk is full, or its quota is exhausted. */
+export function isDiskFull(error: unknown): boolean {
+  return causesOf(error).some(({ code, message }) => diskFullCodes.includes(code) || diskFullText.test(message))
+}
+
+/** Node begins the message of a file operation with the code, and ends that of a thread that cannot start with it. */
+const shortageCode = /(^|: )E[MN]FILE(:|$)/
+/** LevelDB reports only the text of the C library. The last of these is that of musl. */
+const shortageText = /: (too many open files( in system)?|no file descriptors available)$/i
+
+/** True if the process or the system has no free file descriptor. That says nothing about the file. */
+export function isDescriptorShortage(error: unknown): boolean {
+  return causesOf(error).some(
+    ({ code, message }) =>
+      code === 'EMFILE' || code === 'ENFILE' || shortageCode.test(message) || shortageText.test(message)
+  )
+}

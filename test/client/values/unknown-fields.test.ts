@@ -1,0 +1,173 @@
+// An instance with an older schema reads, changes and writes the values of a newer one, and repairs older values.
+import t from 'tap'
+import * as v from 'valibot'
+import { cmp, op, type Store } from '../../../lib/client/client.ts'
+import { SimClients } from '../../helpers/sim/sim-clients.ts'
+
+const sim = await new SimClients(7).awaitBootstrap()
+const { db } = sim.client()
+
+const userSchema = () =>
+  v.object({
+    name: v.string(),
+    nick: v.optional(v.string()),
+    address: v.object({ city: v.string() }),
+    items: v.array(v.object({ sku: v.string(), count: v.number() }))
+  })
+type User = v.InferOutput<ReturnType<typeof userSchema>>
+type Rewrite = (users: Store<User>, change: (user: User) => User) => Promise<unknown>
+
+const rewrites: Record<string, Rewrite> = {
+  update: (users, change) => users.update('k', user => change(user!)),
+  'tx.get': (users, change) => users.transact(async tx => tx.put('k', change((await tx.get('k'))!.value))),
+  'tx.range': (users, change) =>
+    db.transact(async tx => {
+      for (const { key, value } of await tx.in(users).range({ prefix: 'k' })) tx.in(users).put(key, change(value))
+    }),
+  'two puts of a transaction': (users, change) =>
+    users.transact(async tx => {
+      tx.put('k', (await tx.get('k'))!.value)
+      tx.put('k', change((await tx.get('k'))!.value))
+    }),
+  ifRevision: async (users, change) => {
+    const { value, modRevision } = (await users.get('k'))!
+    await users.put('k', change(value), { ifRevision: modRevision })
+  },
+  'cmp and a nested op.put': async (users, change) => {
+    const [entry] = (await users.page({ limit: 1 })).entries
+    // oxlint-disable-next-line unicorn/no-thenable -- the first branch of a transaction
+    const put = op.txn({ then: [op.put('k', change(entry!.value))] })
+    await users.txn().if(cmp('k').modRevision.eq(entry!.modRevision)).then(put).commit()
+  }
+}
+
+const newer = {
+  name: 'Ada',
+  nick: 'A',
+  email: 'ada@example.org',
+  address: { city: 'London', zip: 'N1' },
+  items: [
+    { sku: 'a', count: 1, gift: true },
+    { sku: 'b', count: 1, note: 'red' },
+    { sku: 'c', count: 1, note: 'blue' }
+  ]
+}
+
+for (const [name, rewrite] of Object.entries(rewrites)) {
+  void t.test(`${name} keeps what the schema does not know`, async t => {
+    const stored = db.sub(`${name}/`, 'json')
+    const users = db.sub(`${name}/`, userSchema())
+    await sim.end(stored.put('k', newer))
+    await sim.end(
+      rewrite(users, ({ items: [a, b] }) => ({
+        name: 'Ada L.',
+        address: { city: 'Paris' },
+        items: [b!, a!]
+      }))
+    )
+    const expected = {
+      name: 'Ada L.',
+      email: 'ada@example.org',
+      address: { city: 'Paris', zip: 'N1' },
+      items: [
+        { sku: 'b', count: 1, note: 'red' },
+        { sku: 'a', count: 1, gift: true }
+      ]
+    }
+    t.strictSame((await sim.end(stored.get('k')))?.value, expected, 'and what the function has deleted is gone')
+    const rename = (user: User): User => ({ ...user, items: user.items.map(item => ({ ...item, sku: 'z' })) })
+    await t.rejects(sim.end(rewrite(users, rename)), { code: 'BAD_REQUEST', message: /unknown field items\[\]\.note/ })
+    t.strictSame((await sim.end(stored.get('k')))?.value, expected, 'a write that would have to guess is refused')
+  })
+}
+
+void t.test('a write without a read replaces the value, and input is still stripped', async t => {
+  const stored = db.sub('replaced/', 'json')
+  const users = db.sub('replaced/', v.object({ name: v.string() }))
+  const input = { name: 'Bob', isAdmin: true }
+  const after = async (write: () => Promise<unknown>): Promise<unknown> => {
+    await sim.end(stored.put('k', { name: 'Ada', email: 'a' }))
+    await sim.end(write())
+    return (await sim.end(stored.get('k')))?.value
+  }
+  t.strictSame(await after(() => users.update('k', () => input)), { name: 'Bob', email: 'a' })
+  t.strictSame((await sim.end(users.get('k')))?.value, { name: 'Bob' })
+  t.strictSame(await after(() => users.put('k', input)), { name: 'Bob' })
+  t.strictSame(await after(() => users.transact(tx => tx.put('k', input))), { name: 'Bob' })
+  t.strictSame(await after(() => users.txn().then(op.put('k', input)).commit()), { name: 'Bob' })
+  const replace = () =>
+    users.transact(async tx => {
+      await tx.get('k')
+      tx.delete('k')
+      tx.put('k', input)
+    })
+  t.strictSame(await after(replace), { name: 'Bob' })
+  await t.rejects(sim.end(users.put('k', input, { ifRevision: 1 })), { code: 'CONDITION_FAILED' })
+})
+
+void t.test('conditional puts stay in call order while the schema knows all fields', async t => {
+  const numbers = db.sub('ordered/', v.object({ n: v.number() }))
+  const { revision } = await sim.end(numbers.put('k', { n: 0 }))
+  await sim.end(numbers.get('k'))
+  const writes = [numbers.put('k', { n: 1 }, { ifRevision: revision }), numbers.put('k', { n: 2 })]
+  await sim.end(Promise.all(writes))
+  t.match(await sim.end(numbers.get('k')), { value: { n: 2 }, version: 3 })
+})
+
+void t.test('values that the schema rejects can be skipped and repaired', async t => {
+  const stored = db.sub('old/', 'json')
+  const users = db.sub('old/', v.object({ name: v.string(), plan: v.string() }))
+  for (const key of 'abcdef') {
+    await sim.end(stored.put(key, 'bcf'.includes(key) ? { name: key, email: 'x' } : { name: key, plan: 'paid' }))
+  }
+  await t.rejects(sim.end(users.page({ limit: 2 })), {
+    code: 'BAD_REQUEST',
+    message: /'old\/b' cannot be decoded.*plan/
+  })
+  t.match(await sim.end(users.page({ limit: 1 })), { entries: [{ key: 'a' }] }, 'the next page fails no other one')
+  const pages: string[] = []
+  let cursor: string | null = null
+  do {
+    const page: Awaited<ReturnType<typeof users.page<false>>> = await sim.end(
+      users.page({ from: 'b', limit: 2, cursor, undecodable: 'skip' })
+    )
+    pages.push(`${page.entries.map(({ key }) => key).join('')}-${page.undecodable!.join('')}`)
+    cursor = page.cursor
+  } while (cursor !== null)
+  t.same(pages, ['-bc', 'de-', '-f'])
+  const range = users.range({ undecodable: 'skip' })
+  t.same(
+    (await sim.end(range.toArray())).map(({ key }) => key),
+    ['a', 'd', 'e']
+  )
+  t.same(range.undecodable, ['b', 'c', 'f'])
+  await t.rejects(sim.end(users.update('b', user => user!)), { code: 'BAD_REQUEST' })
+  await t.rejects(sim.end(users.update('b', user => user!, { repair: old => old })), { message: /plan/ })
+  for (const key of 'abcf')
+    await sim.end(users.update(key, user => user!, { repair: old => ({ ...old, plan: 'free' }) }))
+  t.same((await sim.end(users.range().toArray())).map(({ value }) => value.plan[0]).join(''), 'pffppf')
+  t.strictSame((await sim.end(stored.get('b')))?.value, { name: 'b', plan: 'free', email: 'x' })
+})
+
+void t.test('unknown fields follow a repair, and then the change', async t => {
+  const stored = db.sub('repaired/', 'json')
+  const lists = db.sub('repaired/', v.array(v.object({ sku: v.string(), count: v.number() })))
+  await sim.end(
+    stored.put(
+      'k',
+      ['a', 'b', 'c'].map(sku => ({ sku, note: sku }))
+    )
+  )
+  const repair = (old: { sku: string }[]) => old.map(item => ({ ...item, count: 1 }))
+  await sim.end(lists.update('k', list => list!.slice(1).toReversed(), { repair }))
+  t.strictSame(
+    (await sim.end(stored.get('k')))?.value,
+    ['c', 'b'].map(sku => ({ sku, count: 1, note: sku }))
+  )
+})
+
+void t.test('a range continues after more skipped values than a node sends ahead', async t => {
+  await sim.end(Promise.all('abcdef'.split('').map(key => db.put(`large/${key}`, 'x'.repeat(500_000)))))
+  await sim.end(db.put('large/z', '1'))
+  t.match(await sim.end(db.sub('large/', 'json').range({ undecodable: 'skip' }).toArray()), [{ key: 'z' }])
+})
