@@ -1,8 +1,9 @@
 // Warns of the fields of an input that the schema of `checked` drops, as an older release does with a new field.
 //
 // The rule: a field is dropped if the output has lost it more often than it has lost the objects that can hold it. The
-// items of an array, a set or a map are counted together, so a schema may sort, filter or convert them. Callers choose
-// the names of fields, so the warnings are limited in number and length.
+// items of an array, a set or a map are compared one by one if they have kept their places. Otherwise they are counted
+// together, so a schema may sort, filter or convert them. Callers choose the names of fields, so the warnings are
+// limited in number and length.
 import { quotedLengthMax, shorten } from '../base/errors/message-text.ts'
 import { reportedMistakes, warnOfMistake } from '../client/mistakes/warning.ts'
 import { hasPlainPrototype } from './values.ts'
@@ -11,69 +12,117 @@ import { hasPlainPrototype } from './values.ts'
 export const functionName = /* @__PURE__ */ Symbol.for('stretto.functionName')
 
 const warningsPerFunctionMax = 16
+/** A schema can refer to the whole application. */
+const schemaObjectsMax = 10_000
 const remedy = 'deploy a schema with a new field before its callers, and use a strict schema to refuse such calls'
 
-/** Counts the values at one path of an input, and how many of them are objects. */
-export class FieldCounts {
-  #values = 0
-  #objects = 0
-  /** The counts of the fields by their names, and those of all items under null. */
-  #parts: Map<string | null, FieldCounts> | undefined
+/** A copy of a value: a primitive, the fields of a plain object, or the items of an array, a set or a map. */
+interface Outline {
+  readonly primitive?: unknown
+  readonly fields?: ReadonlyMap<string, Outline>
+  readonly items?: readonly Outline[]
+}
 
-  /** Counts the input. Call it before the schema, which may change its input. */
-  add(value: unknown, seen = new Set<unknown>()): this {
-    this.#values++
-    if (typeof value !== 'object' || seen.has(value)) return this
-    seen.add(value)
-    this.#objects += visitParts(value, (name, part) => {
-      if (part === undefined) return
-      this.#parts ??= new Map()
-      this.#parts.set(name, (this.#parts.get(name) ?? new FieldCounts()).add(part, seen))
+/** Leads from an input to one of its parts. Null stands for any item. */
+type Path = readonly (string | null)[]
+
+/** Copies a value. Call it before the schema, which may change its input. */
+export function outlineOf(value: unknown, seen = new Set<unknown>()): Outline {
+  if (typeof value !== 'object' || value === null) return { primitive: value }
+  if (seen.has(value)) return {}
+  seen.add(value)
+  if (!hasFields(value)) return { items: itemsOf(value).map(item => outlineOf(item, seen)) }
+  const fields = new Map<string, Outline>()
+  for (const name of Object.keys(value)) if (value[name] !== undefined) fields.set(name, outlineOf(value[name], seen))
+  return { fields }
+}
+
+/** Warns of the fields that one schema drops. */
+export class DroppedFields {
+  readonly #schema: object
+  #schemaNames: ReadonlySet<string> | undefined
+
+  constructor(schema: object) {
+    this.#schema = schema
+  }
+
+  warn(input: Outline, output: unknown, owner: string): void {
+    findDropped([input], [output], [], (path, name) => {
+      if ((reportedMistakes.get(owner)?.size ?? 0) < warningsPerFunctionMax)
+        warnOfMistake(owner, `has a schema that drops the field '${this.#textOf(path, name)}': ${remedy}`)
     })
-    return this
   }
 
-  warnOfDropped(output: unknown, owner: string): void {
-    this.#subtract(output)
-    this.#warn(owner, [])
-  }
-
-  #subtract(value: unknown): void {
-    this.#values--
-    this.#objects -= visitParts(value, (name, part) => {
-      const counts = this.#parts?.get(name)
-      if (counts !== undefined) counts.#subtract(part)
+  /** Returns a text such as `lines[].note`. A name that the schema lacks may be the key of a record, which is data. */
+  #textOf(path: Path, name: string): string {
+    const parents = path.map(parent => {
+      this.#schemaNames ??= propertyNamesIn(this.#schema)
+      return parent === null ? '[]' : `.${this.#schemaNames.has(parent) ? parent : '*'}`
     })
+    const field = /^[\p{L}\w$-]{1,64}$/u.test(name) ? name : '*'
+    return path.length === 0 ? field : `${shorten(parents.join('').replace(/^\./, ''), quotedLengthMax)}.${field}`
   }
+}
 
-  #warn(owner: string, path: readonly (string | null)[]): void {
-    for (const [name, part] of this.#parts ?? []) {
-      const isDropped = name !== null && part.#values > Math.max(0, this.#objects)
-      if (isDropped && (reportedMistakes.get(owner)?.size ?? 0) < warningsPerFunctionMax)
-        warnOfMistake(owner, `has a schema that drops the field '${pathText([...path, name])}': ${remedy}`)
-      if (part.#parts !== undefined) part.#warn(owner, [...path, name])
+/** Compares all inputs at one path with all outputs at that path. */
+function findDropped(
+  inputs: readonly Outline[],
+  outputs: readonly unknown[],
+  path: Path,
+  onDropped: (path: Path, name: string) => void
+): void {
+  const objects = outputs.filter(hasFields)
+  const lostObjects = Math.max(0, inputs.filter(({ fields }) => fields !== undefined).length - objects.length)
+  for (const [name, { before, after }] of valuesByField(inputs, objects)) {
+    if (before.length - after.length > lostObjects) onDropped(path, name)
+    if (before.some(hasParts)) findDropped(before, after, [...path, name], onDropped)
+  }
+  if (!inputs.some(({ items }) => items?.some(hasParts))) return
+  const [before, after] = [inputs.flatMap(({ items = [] }) => items), outputs.flatMap(itemsOf)]
+  if (before.length === after.length && before.every((item, at) => isSameItem(item, after[at])))
+    for (const [at, item] of before.entries()) findDropped([item], [after[at]], [...path, null], onDropped)
+  else findDropped(before, after, [...path, null], onDropped)
+}
+
+function valuesByField(inputs: readonly Outline[], outputs: readonly Record<string, unknown>[]) {
+  const values = new Map<string, { before: Outline[]; after: unknown[] }>()
+  for (const { fields = [] } of inputs)
+    for (const [name, value] of fields) {
+      if (!values.has(name)) values.set(name, { before: [], after: [] })
+      values.get(name)!.before.push(value)
     }
-  }
+  for (const output of outputs) for (const name of Object.keys(output)) values.get(name)?.after.push(output[name])
+  return values
 }
 
-/** Visits the fields or the items of a value. Returns 1 for a plain object, and otherwise 0. */
-function visitParts(value: unknown, visit: (name: string | null, part: unknown) => void): number {
-  if (typeof value !== 'object' || value === null) return 0
-  if (hasPlainPrototype(value)) {
-    for (const name of Object.keys(value)) visit(name, Reflect.get(value, name))
-    return 1
-  }
-  if (/^\[object (?:Array|Set|Map)\]$/.test(Object.prototype.toString.call(value)))
-    for (const item of (value as Set<unknown>).values()) visit(null, item)
-  return 0
+/** True if the two share fields with primitive values, and agree in all of those. */
+function isSameItem({ fields }: Outline, output: unknown): boolean {
+  if (fields === undefined || !hasFields(output)) return false
+  const shared = Object.keys(output).filter(name => fields.get(name)?.primitive !== undefined)
+  return shared.length > 0 && shared.every(name => fields.get(name)!.primitive === output[name])
 }
 
-/** Returns a text such as `lines[].note`. The keys of a record are data, so what looks like an id becomes a star. */
-function pathText(path: readonly (string | null)[]): string {
-  const parts = path.map((name, at) => {
-    if (name === null) return '[]'
-    const pattern = at === path.length - 1 ? /^[\p{L}\w$-]{1,64}$/u : /^[\p{L}_$]{1,64}$/u
-    return (at === 0 ? '' : '.') + (pattern.test(name) ? name : '*')
-  })
-  return shorten(parts.slice(0, -1).join(''), quotedLengthMax) + parts.at(-1)
+/** Standard Schema has no list of fields, but validators keep their names as properties. No getter is called. */
+function propertyNamesIn(schema: object): Set<string> {
+  const [names, objects] = [new Set<string>(), new Set([schema])]
+  for (const object of objects)
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(object))) {
+      // An array's positions would pass for the numeric keys of a record.
+      if (!Array.isArray(object)) names.add(name)
+      if (value === Object(value) && objects.size < schemaObjectsMax) objects.add(value)
+    }
+  return names
+}
+
+function hasParts({ fields, items }: Outline): boolean {
+  return fields !== undefined || items !== undefined
+}
+
+function hasFields(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && hasPlainPrototype(value)
+}
+
+function itemsOf(value: unknown): unknown[] {
+  const hasItems = /^\[object (?:Array|Set|Map)\]$/.test(Object.prototype.toString.call(value))
+  return hasItems ? [...(value as Set<unknown>).values()] : []
 }
