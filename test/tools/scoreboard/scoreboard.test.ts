@@ -84,6 +84,13 @@ t.test('a recorded gain must be kept, and other scenarios keep their record', as
   t.strictSame([await board.run(first, 'a'), await board.run(first, 'b')], [false, true])
 })
 
+t.test('a run that fails records no gain', async t => {
+  const board = await recorded(t, { a: waiting(100), b: waiting(100) })
+  const before = board.record()
+  t.notOk(await board.run({ a: waiting(50), b: waiting(200) }, '--record'))
+  t.equal(board.record(), before)
+})
+
 t.test('the other seeds run only if the first ones differ from the record, and then they decide', async t => {
   const board = await recorded(t, { a: waiting(100) })
   const unlucky: Scenarios = { a: seed => waiting(seed <= 4 ? 200 : 100)(seed) }

@@ -37,8 +37,9 @@ export async function runScoreboard(args: string[], parts: ScoreboardParts): Pro
     for (const row of rows) if (fails(row, options)) failures.push(`${name}: "${row.figure}" is ${row.verdict}`)
     if (options.action !== 'record') continue
     record = [...record.filter(({ scenario }) => scenario !== name), ...recordAfter(name, rows, options.reason)]
-    writeFileSync(recordFile, formatRecord(record))
   }
+  // The gains of a change that is then given up would let the unchanged code fail.
+  if (options.action === 'record' && failures.length === 0) writeFileSync(recordFile, formatRecord(record))
   print(['', ...failures, ...summaryOf(scored, options)].join('\n'))
   return failures.length === 0
 }
