@@ -26,6 +26,7 @@ export const reads: Scenarios = {
   }),
   '64-callers-near': manyCallers(nearMs),
   '64-callers-far': manyCallers(farMs),
+  '20-learners': manyLearners(20),
   'near-node-stale': nearNode('stale'),
   'near-node-session': nearNode('session'),
   'near-node-hangs': nearNode('stale', async node => node.stall(600_000)),
@@ -51,6 +52,32 @@ function manyCallers(roundTripMs: number): Scenario {
     return {
       'median get, ms': duration(gets.waitMs(0.5), roundTripMs + nearMs),
       'peer messages for 100 gets': cost((100 * (messages.peer - before)) / gets.served.length)
+    }
+  })
+}
+
+/** Three distant voters have learners. These serve stale reads, because an unused learner gets few messages. */
+function manyLearners(count: number): Scenario {
+  return onStore({}, async testbed => {
+    const { regions } = testbed
+    const db = await testbed.connect()
+    const learners = await testbed.addLearners('BC'.repeat(count / 2))
+    testbed.change({ roundTripMs: farMs })
+    const staleRead = { consistency: 'local', leastIndex: 0, timeoutMs: 0, until: null } as const
+    new Load(testbed).callers(learners.length, async at => learners[at]!.node!.read(staleRead, () => {}), 250)
+    const gets = new Load(testbed).callers(64, () => db.get('key'), farMs / 3)
+    const messagesPerSecond = async (): Promise<number> => {
+      await testbed.sleep(farMs)
+      const before = regions.messages.peer
+      await testbed.sleep(500)
+      return 2 * (regions.messages.peer - before)
+    }
+    const withoutPuts = await messagesPerSecond()
+    void new Load(testbed).arrivals(30, 1_000, () => db.put('other', 'value'))
+    return {
+      'peer messages a second': cost(withoutPuts),
+      'peer messages a second beside puts': cost(await messagesPerSecond()),
+      'median get, ms': duration(gets.waitMs(0.5), farMs + nearMs)
     }
   })
 }

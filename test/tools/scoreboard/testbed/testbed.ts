@@ -35,6 +35,9 @@ const memtableBytesMax = 16_777_216
 const settlingMs = 1_500
 const scenarioMsMax = 900_000
 
+const addressOf = (number: number): string => `127.0.0.1:${7000 + number}`
+const admission = { isProvenJoin: () => true }
+
 const skip = (): void => {}
 /** The checks of the invariants would take most of the CPU time, and the simulator's own tests run them. */
 const withoutChecks: Partial<ClusterChecker> = {
@@ -77,7 +80,9 @@ export class Testbed {
   constructor(layout: Layout, seed: number) {
     const { nodes = 'ABC', leaseReads = false } = layout
     this.#layout = { syncMs: 1, ...layout, nodes }
-    this.cluster = new SimCluster({ seed, nodes: nodes.length, leaseReads, machine: this.#makeMachine })
+    this.cluster = new SimCluster({ seed, nodes: 0, leaseReads, machine: this.#makeMachine })
+    const founders = new Map(Array.from(nodes, (_, at) => [`n${at + 1}`, addressOf(at + 1)]))
+    for (const [id, address] of founders) this.cluster.add(id, address, { cluster: founders, admission }).start()
     Object.assign(this.cluster.checks, withoutChecks)
     this.cpu = new VirtualCpu(this.cluster.world)
     this.regions = new Regions(this.cluster, this.cpu)
@@ -109,7 +114,7 @@ export class Testbed {
     await this.until(() => cluster.leader !== null && cluster.running.length === cluster.nodes.length)
     await this.sleep(500 + this.random.below(500))
     for (const [at, node] of [...new Set([this.leader, ...cluster.nodes])].entries())
-      for (const host of [node.host, node.clientHost]) this.regions.regionOf.set(host, this.#layout.nodes![at]!)
+      this.#place(node, this.#layout.nodes![at]!)
     this.change(this.#layout)
     return this
   }
@@ -119,6 +124,21 @@ export class Testbed {
     if (syncMs === undefined) return
     for (const { disk } of this.cluster.nodes)
       Object.assign(disk.settings, { syncMsMin: 0.9 * syncMs, syncMsMax: 1.1 * syncMs })
+  }
+
+  /** Starts a learner for each letter of `regions`, and waits until all of them have joined. */
+  async addLearners(regions: string): Promise<SimNode[]> {
+    const { cluster } = this
+    const options = { join: cluster.endpoints, learner: true }
+    const learners = Array.from(regions, region => {
+      const number = cluster.nodes.length + 1
+      const node = cluster.add(`n${number}`, addressOf(number), { options })
+      this.#place(node, region)
+      node.start()
+      return node
+    })
+    await this.until(() => learners.every(({ node }) => node?.raft.status.role === 'learner'))
+    return learners
   }
 
   nodeIn(region: string): SimNode {
@@ -171,6 +191,10 @@ export class Testbed {
     const begunAt = this.now
     await call()
     return this.now - begunAt
+  }
+
+  #place({ host, clientHost }: SimNode, region: string): void {
+    this.regions.regionOf.set(host, region).set(clientHost, region)
   }
 
   async #connect<Connection extends Client | MachineClient>(
