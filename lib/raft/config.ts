@@ -24,8 +24,10 @@ export const defaultConfig = {
   /** A candidate that was refused only by other candidates retries after a random time between these two. */
   voteRetryMsMin: 10,
   voteRetryMsMax: 40,
-  /** If the fastest quorum has not answered a read round after this time, the round is sent to the other voters too. */
+  /** A read round that takes longer than this goes to all voters, and the next round no longer waits for it. */
   readSpreadMs: 10,
+  /** Maximum number of overlapping read rounds. It is enough for a round trip of `electionTimeoutMsMax`. */
+  readRoundsMax: 128,
   /** How long a new commit index waits for an append with entries before it is sent in an empty one. */
   commitNoticeMs: 2,
   /** Maximum number of reads that wait for a leader or for a read round. */

@@ -53,9 +53,7 @@ class Stage {
   /** Its links are closed, as by a router, and it does not notice. */
   #loseContact(member: Member): void {
     this.#cutOff = member
-    for (const other of this.cluster.members.values()) {
-      if (other !== member) this.cluster.step(other, { kind: 'link-closed', peer: member.key })
-    }
+    this.cluster.closeLinks(member)
   }
 
   #change(): void {

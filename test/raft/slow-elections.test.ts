@@ -1,62 +1,14 @@
 // A leader is found and kept where disks are slow or voters far apart, and a distant follower can read.
 import { t } from 'tap'
-import type { Persist } from '../../lib/raft/interface.ts'
-import type { Envelope } from '../../lib/raft/message.ts'
-import { CoreCluster } from '../helpers/raft/raft-cluster.ts'
+import { DelayedCluster, type Delays } from '../helpers/raft/delayed-cluster.ts'
 
-interface Delays {
-  readonly writeMs: number
-  readonly oneWayMs: number
-}
-
-/** Three cores whose writes and messages take time. */
-class DelayedCluster extends CoreCluster {
-  readonly #oneWayMs: number
-  writeMs: number
-  readonly #begun = new Map<Persist, number>()
-  #underWay: { readonly at: number; readonly envelope: Envelope }[] = []
-
-  constructor(seed: number, { writeMs, oneWayMs }: Delays) {
-    super({ count: 3, seed })
-    this.writeMs = writeMs
-    this.#oneWayMs = oneWayMs
-    this.autoFlush = false
-    this.onReady = (_, { persist }) => {
-      if (persist !== null) this.#begun.set(persist, this.now)
-    }
-  }
-
-  /** Advances time until the condition holds, at most by `ms`. Gives the time that has passed. */
-  until(condition: () => boolean, ms: number): number {
-    const begun = this.now
-    while (!condition() && this.now < begun + ms) {
-      this.now++
-      for (const member of this.members.values()) {
-        while (member.up && this.#isDue(member.writes[0])) this.flush(member, 1)
-        if (member.up && member.core.wakeAt() <= this.now) this.step(member, { kind: 'time' })
-      }
-      const due = this.#underWay.filter(({ at }) => at <= this.now)
-      this.#underWay = this.#underWay.filter(({ at }) => at > this.now)
-      for (const { envelope } of due) this.step(this.members.get(envelope.to)!, { kind: 'receive', envelope })
-      for (const envelope of this.network.splice(0)) {
-        this.#underWay.push({ at: this.now + this.#oneWayMs, envelope })
-      }
-    }
-    return this.now - begun
-  }
-
-  #isDue(write: Persist | undefined): boolean {
-    return write !== undefined && this.#begun.get(write)! + this.writeMs <= this.now
-  }
-}
-
-const hasLeader = (cluster: CoreCluster) => (): boolean => cluster.leader !== undefined
+const hasLeader = (cluster: DelayedCluster) => (): boolean => cluster.leader !== undefined
 
 /** Milliseconds from the crash of the leader to the next one, in many runs; in order. */
 function electionTimes(delays: Delays): number[] {
   const times = Array.from({ length: 50 }, (_, seed) => {
-    const cluster = new DelayedCluster(seed, delays)
-    cluster.until(() => false, 10_000)
+    const cluster = new DelayedCluster({ count: 3, seed }, delays)
+    cluster.pass(10_000)
     cluster.until(hasLeader(cluster), 60_000)
     cluster.crash(cluster.leader!)
     return cluster.until(hasLeader(cluster), 60_000)
@@ -76,9 +28,9 @@ for (const [title, delays, mostMs] of [
 }
 
 t.test('a read at a follower succeeds although its answer takes longer than an election timeout', async t => {
-  const cluster = new DelayedCluster(1, { writeMs: 5, oneWayMs: 170 })
+  const cluster = new DelayedCluster({ count: 3 }, { writeMs: 5, oneWayMs: 170 })
   cluster.until(hasLeader(cluster), 60_000)
-  cluster.until(() => false, 2_000)
+  cluster.pass(2_000)
   const follower = [...cluster.members.values()].find(member => member !== cluster.leader)!
   const ticket = cluster.read(follower)
   cluster.until(() => follower.reads.length > 0, 10_000)
@@ -86,9 +38,9 @@ t.test('a read at a follower succeeds although its answer takes longer than an e
 })
 
 t.test('a leader transfers leadership to a distant voter while it gets writes', async t => {
-  const cluster = new DelayedCluster(1, { writeMs: 20, oneWayMs: 190 })
+  const cluster = new DelayedCluster({ count: 3 }, { writeMs: 20, oneWayMs: 190 })
   cluster.until(hasLeader(cluster), 60_000)
-  cluster.until(() => false, 2_000)
+  cluster.pass(2_000)
   const leader = cluster.leader!
   const other = [...cluster.members.values()].find(member => member !== leader)!
   cluster.put(leader)
@@ -102,15 +54,15 @@ t.test('a leader transfers leadership to a distant voter while it gets writes', 
 })
 
 t.test('a leader with steady writes stays although the disks of its followers are slow', async t => {
-  const cluster = new DelayedCluster(1, { writeMs: 5, oneWayMs: 1 })
+  const cluster = new DelayedCluster({ count: 3 }, { writeMs: 5, oneWayMs: 1 })
   cluster.until(hasLeader(cluster), 60_000)
-  cluster.until(() => false, 1_000)
+  cluster.pass(1_000)
   const leader = cluster.leader!
   const { term } = leader.core.status
   cluster.writeMs = 3_000
   for (let write = 0; write < 200; write++) {
     cluster.put(leader)
-    cluster.until(() => false, 50)
+    cluster.pass(50)
   }
   t.same([cluster.leader === leader, leader.core.status.term], [true, term])
 })

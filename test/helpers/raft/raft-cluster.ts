@@ -63,7 +63,10 @@ export class Member {
   }
 }
 
-interface ClusterOptions {
+/** With these limits, a core follows the rules of release 0.9.0: it runs one read round at a time. */
+const formerRules: Partial<RaftConfig> = { readRoundsMax: 1 }
+
+export interface CoreClusterOptions {
   readonly count: number
   readonly seed?: number
   readonly config?: Partial<RaftConfig>
@@ -72,6 +75,8 @@ interface ClusterOptions {
   readonly learners?: readonly number[]
   /** Speed of the clock of each member; default 1. */
   readonly rates?: readonly number[]
+  /** These members follow the rules of release 0.9.0. */
+  readonly notUpgraded?: readonly number[]
 }
 
 export function keyOf(number: number): MemberKey {
@@ -131,13 +136,16 @@ export class CoreCluster {
   readonly checker = new RaftSafetyChecker()
   readonly config: RaftConfig
   readonly #seed: number
+  readonly #notUpgraded: readonly MemberKey[]
   #ticket = 0
   #payload = 0
   /** The chain value at each index that was ever the base of a log. */
   readonly #chains = new Map<Index, number>()
 
-  constructor({ count, seed = 1, config = {}, voters = count, learners = [], rates = [] }: ClusterOptions) {
+  constructor(options: CoreClusterOptions) {
+    const { count, seed = 1, config = {}, voters = count, learners = [], rates = [], notUpgraded = [] } = options
     this.#seed = seed
+    this.#notUpgraded = notUpgraded.map(keyOf)
     this.config = { ...defaultConfig, ...config }
     const numbers = Array.from({ length: count }, (_, at) => at + 1)
     const baseMembership = membershipOf(
@@ -268,6 +276,13 @@ export class CoreCluster {
     }
   }
 
+  /** Reports to all other members that their link to this one has closed. */
+  closeLinks(member: Member): void {
+    for (const other of this.members.values()) {
+      if (other !== member) this.step(other, { kind: 'link-closed', peer: member.key })
+    }
+  }
+
   /** Proposes a block of `count` entries. False if the member accepts no proposals. */
   put(member: Member, count = 1): boolean {
     const { status } = member.core
@@ -377,7 +392,7 @@ export class CoreCluster {
       awaitsSnapshot: false,
       commit: disk.base.index
     }
-    const { config } = this
+    const config = this.#notUpgraded.includes(key) ? { ...this.config, ...formerRules } : this.config
     const seed = this.#seed * 1000 + boot
     return new RaftCore({ self: key, restored, config, earlierLeaseMs: boot === 1 ? 0 : config.leaseMs, seed, now })
   }

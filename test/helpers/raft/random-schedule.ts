@@ -1,5 +1,5 @@
 // Random schedules for a cluster of cores whose members lose contact, restart, lose the end of their logs, and change:
-// down to one voter, and with learners that get the vote back.
+// down to one voter, and with learners that get the vote back. Some members follow the rules of release 0.9.0.
 import { Random } from '../../../lib/base/random.ts'
 import { leaseMsDefault } from '../../../lib/raft/config.ts'
 import type { Envelope } from '../../../lib/raft/message.ts'
@@ -29,7 +29,14 @@ export class RandomSchedule {
     this.#random = new Random(seed, 'members')
     this.#corruption = corruption
     const rates = Array.from({ length: count }, () => this.#one(speeds))
-    this.cluster = new CoreCluster({ count, seed, rates, config: { leaseMs: leases ? leaseMsDefault : 0 } })
+    const notUpgraded = rates.map((_, at) => at + 1).filter(() => this.#random.chance(0.25))
+    this.cluster = new CoreCluster({
+      count,
+      seed,
+      rates,
+      notUpgraded,
+      config: { leaseMs: leases ? leaseMsDefault : 0 }
+    })
     this.cluster.run(2_000)
   }
 
@@ -88,9 +95,7 @@ export class RandomSchedule {
   /** Its links are closed, as by a router, and it does not notice. */
   #loseContact(member: Member): void {
     this.#cutOff = member
-    for (const other of this.cluster.members.values()) {
-      if (other !== member) this.cluster.step(other, { kind: 'link-closed', peer: member.key })
-    }
+    this.cluster.closeLinks(member)
   }
 
   #restart(member: Member): void {
