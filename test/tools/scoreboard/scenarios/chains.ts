@@ -4,7 +4,7 @@ import { createCollection } from '../../../../lib/collection/collection.ts'
 import { type AddOptions, createQueue } from '../../../../lib/queue/queue.ts'
 import { cost, type Figure, type Scenario, type Scenarios } from '../scenario.ts'
 import { concurrently } from '../testbed/load.ts'
-import { farMs } from '../testbed/regions.ts'
+import { farMs, nearMs } from '../testbed/regions.ts'
 import { onStore, type Testbed } from '../testbed/testbed.ts'
 
 const far = { roundTripMs: farMs }
@@ -14,8 +14,11 @@ export const chains: Scenarios = {
   'lock-among-clients': lockHandovers(10),
   'worker-beside-leader': workerRounds('A'),
   'worker-far': workerRounds('B'),
+  'worker-embedded': workerRounds('b'),
   'worker-with-ids': workerRounds('A', at => ({ id: `job${at}` })),
   'worker-with-groups': workerRounds('A', at => ({ group: { name: `group${at % 40}` } })),
+  'competing-workers-near': competingWorkers(nearMs, 'AAAA'),
+  'competing-workers-in-all-regions': competingWorkers(farMs, 'AabC'),
 
   'rewrite-2000-records': onStore(far, async testbed => {
     const { orders } = await storeOrders(testbed)
@@ -105,6 +108,17 @@ function workerRounds(place: string, optionsOf?: (job: number) => AddOptions): S
     await testbed.until(() => started >= 2 * concurrency)
     const ms = await testbed.until(() => started >= (rounds + 2) * concurrency)
     return { 'round trips to fill the slots': cost(ms / rounds / farMs, place === 'A' ? 1 : 2) }
+  })
+}
+
+/** A worker in each of these places takes jobs from one backlog. */
+function competingWorkers(roundTripMs: number, places: string): Scenario {
+  return onStore({ roundTripMs }, async testbed => {
+    const queues = await concurrently(places.length, async at => createQueue(await testbed.connect(places[at]), 'mail'))
+    await concurrently(500, at => queues[0]!.add(at))
+    let started = 0
+    for (const queue of queues) queue.work(() => void started++, { concurrency: 4 })
+    return { 'round trips for 400 jobs': cost((await testbed.until(() => started >= 400)) / roundTripMs) }
   })
 }
 
