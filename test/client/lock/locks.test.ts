@@ -162,7 +162,8 @@ void t.test('a client notices that the key before its own is deleted while it re
     }
   })
   // The client has the lowest name and joins last, so that all keys before its own are on an earlier page.
-  for (let at = 1; at < 10; at++) others.push((await sim.end(queue.enter({ ...terms, name: `!${at}` }, {})))!)
+  const joining = Array.from({ length: 257 }, (_, at) => queue.enter({ ...terms, name: `!${100 + at}` }, {}))
+  for (const other of await sim.end(Promise.all(joining))) others.push(other!)
   const position = await sim.end(queue.enter({ ...terms, name: '!0' }, {}))
   const first = queue.untilFirst(position!, new AbortController().signal)
   await sim.rest(100)
@@ -171,6 +172,29 @@ void t.test('a client notices that the key before its own is deleted while it re
   t.ok(pages >= 2)
   await sim.end(Promise.all(others.map(({ leaseId }) => db.leases.revoke(leaseId))))
   await sim.end(first)
+})
+
+void t.test('a waiter finds the holder behind a whole page of names that have joined later', async t => {
+  const sim = await new SimClients(12, 1).awaitBootstrap()
+  const { db } = sim.client()
+  const queue = new WaitQueue(queueStoreOf(db))
+  const names = ['!0', '!8', '!9', ...Array.from({ length: 300 }, (_, at) => `!${100 + at}`)]
+  const [holder, leaver, waiter] = await sim.end(Promise.all(names.map(name => queue.enter({ ...terms, name }, {}))))
+  let isFirst = false
+  void queue.untilFirst(waiter!, new AbortController().signal).then(() => (isFirst = true))
+  for (const position of [leaver, holder]) {
+    await sim.end(db.leases.revoke(position!.leaseId))
+    await sim.rest(500)
+    t.equal(isFirst, position === holder)
+  }
+})
+
+void t.test('a lock passes on in two round trips, also among waiters that have joined together', async t => {
+  const sim = await new SimClients(13, 1, undefined, { delayMsMin: 75, delayMsMax: 75 }).awaitBootstrap()
+  const { db } = sim.client()
+  const heldAt: number[] = []
+  await sim.end(Promise.all(Array.from({ length: 30 }, () => db.withLock('l', () => heldAt.push(sim.now)))))
+  t.equal(Math.round((heldAt[29]! - heldAt[0]!) / 29 / 150), 2)
 })
 
 void t.test('crashed clients leave the queue when their leases end', async t => {
