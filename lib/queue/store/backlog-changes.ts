@@ -17,6 +17,8 @@ type Position = Entry<Uint8Array>
 
 /** This many jobs are changed at a time. */
 const batchSize = 200
+/** Positions are small, so one read serves several batches. */
+const positionsPerRead = 10 * batchSize
 
 export async function retryDeadJobs(scope: JobScope, options: CallOptions): Promise<number> {
   rejectUnknownOptions(options, knownOptions.call)
@@ -42,10 +44,8 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
   for (const state of states) checkJobState(state, ['waiting', 'delayed', 'dead'])
   rejectUnknownOptions(options, knownOptions.call)
   const { jobs } = scope
-  const remove = async (position: Position, call: CallOptions): Promise<boolean> => {
-    const { key, value, modRevision } = position
+  const remove = async ({ key, value, modRevision }: Position, call: CallOptions): Promise<boolean> => {
     const record = jobKey(idOfPosition(key))
-    if (mayBeSchedule(position) && recordOf(await jobs.store.get(record, call))?.everyMs) return false
     const move = isReplacementKey(key)
       ? { writes: [{ key, value: null }] }
       : withWrites(leaving(key, decodeTerms(value)), [{ key: record, value: null }])
@@ -58,8 +58,16 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
   const ordered = (['delayed', 'waiting', 'dead'] as const).filter(state => states.includes(state))
   return await runSeries('jobs are removed', options.signal, async (series, signal) => {
     const call = { ...options, signal }
-    for await (const positions of presentPositions(scope, ordered, call))
-      await series.all(positions.map(position => remove(position, call)))
+    for await (const positions of presentPositions(scope, ordered, call)) {
+      // The records of the next batch are read while one is removed. But the next positions are read only afterwards,
+      // so that they include the jobs that a worker has promoted meanwhile.
+      for (let batch: Position[] = []; batch.length + positions.length > 0; ) {
+        const next = withoutSchedules(scope, positions.splice(0, batchSize), call)
+        next.catch(() => {})
+        await series.all(batch.map(position => remove(position, call)))
+        batch = await next
+      }
+    }
     // A regular removal of the dead jobs must not reset the rates of the groups.
     if (states.includes('waiting')) await deleteGroupTraces(scope, call)
     await jobs.dropOldReserve(call)
@@ -67,7 +75,14 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
   })
 }
 
-/** Yields the positions of the jobs that were in these states before the call, in batches. */
+async function withoutSchedules({ jobs }: JobScope, positions: Position[], options: CallOptions): Promise<Position[]> {
+  const isSchedule = async (position: Position) =>
+    mayBeSchedule(position) && recordOf(await jobs.store.get(jobKey(idOfPosition(position.key)), options))?.everyMs
+  const areSchedules = await Promise.all(positions.map(isSchedule))
+  return positions.filter((_, at) => !areSchedules[at])
+}
+
+/** Yields the positions of the jobs that were in these states before the call, in pages. */
 async function* presentPositions(
   scope: JobScope,
   states: readonly JobState[],
@@ -80,7 +95,8 @@ async function* presentPositions(
   const isPresent = ({ key, value, modRevision }: Position): boolean =>
     modRevision <= revision || (decodeTerms(value).wasDelayed === true && parseWaiting(key).time <= now)
   for (const state of states) {
-    for await (const positions of positionsOf(scope, state, options, { pageSize: batchSize }))
-      yield positions.filter(isPresent)
+    // The search for the dead jobs of a group reads the records of a whole page, which can be large.
+    const pageSize = state === 'dead' && scope.group !== undefined ? batchSize : positionsPerRead
+    for await (const positions of positionsOf(scope, state, options, { pageSize })) yield positions.filter(isPresent)
   }
 }

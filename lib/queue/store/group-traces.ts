@@ -25,16 +25,20 @@ const keysOfGroup = [statusKey, rateKey, restKey]
 /** Returns the groups of the scope that have such keys, each with the keys of its tickets. */
 export async function findGroupTraces({ jobs, group }: JobScope, options: CallOptions): Promise<Map<string, string[]>> {
   const tickets = new Map<string, string[]>()
-  for (const keyOf of keysOfGroup) {
+  const add = (name: string, ...keys: string[]) => tickets.set(name, [...(tickets.get(name) ?? []), ...keys])
+  const findKeys = async (keyOf: (group: string) => string): Promise<void> => {
     const keys = group === undefined ? { prefix: keyOf('') } : { from: keyOf(group), to: `${keyOf(group)}\0` }
     for await (const { key } of jobs.store.range({ ...keys, keysOnly: true, ...options }))
-      tickets.set(key.slice(keyOf('').length), [])
+      add(key.slice(keyOf('').length))
   }
   // No key names the obsolete tickets of a group, so all tickets have to be read.
-  for await (const { key } of jobs.store.range({ ...allTickets, keysOnly: true, ...options })) {
-    const { id: name } = parseWaiting(key)
-    if (group === undefined || name === group) tickets.set(name, [...(tickets.get(name) ?? []), key])
+  const findTickets = async (): Promise<void> => {
+    for await (const { key } of jobs.store.range({ ...allTickets, keysOnly: true, ...options })) {
+      const { id: name } = parseWaiting(key)
+      if (group === undefined || name === group) add(name, key)
+    }
   }
+  await Promise.all([...keysOfGroup.map(findKeys), findTickets()])
   // The queue has invented these two names: the second one is that of the ticket with which `resume` wakes the workers.
   for (const name of [schedulesGroup, '\0']) tickets.delete(name)
   return tickets
