@@ -36,7 +36,8 @@ export type DispatchRequest =
   | { readonly kind: 'read-delayed' }
   | { readonly kind: 'promote'; readonly batch: PromotionBatch }
   | ({ readonly kind: 'read-groups' } & GroupsRead)
-  | { readonly kind: 'claim'; readonly plans: readonly ClaimPlan[] }
+  /** With `readLimit`, the worker reads the front concurrently. */
+  | { readonly kind: 'claim'; readonly plans: readonly ClaimPlan[]; readonly readLimit?: number }
   /** The notice `suspect-ended` follows sooner or later with the same `until`, even if the claim fails. */
   | { readonly kind: 'claim-suspect'; readonly plan: ClaimPlan; readonly until: number }
   | { readonly kind: 'count-workers' }
@@ -50,6 +51,8 @@ export type DispatchAnswer =
   | { readonly kind: 'promoted' }
   | { readonly kind: 'groups-read'; readonly states: readonly GroupState[] }
   | { readonly kind: 'claimed'; readonly hasAll: boolean }
+  /** All claims have succeeded. The concurrent read has taken `readMs`, and may still show the claimed jobs. */
+  | { readonly kind: 'claimed-and-read'; readonly front: QueueFront; readonly readMs: number }
   | { readonly kind: 'workers-counted'; readonly count: number }
 
 /** An event that can come at any time. It causes no request. */

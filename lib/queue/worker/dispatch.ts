@@ -14,7 +14,8 @@
 //
 // While jobs are waiting, no worker needs to watch. But all workers would try to claim the same first jobs, and only
 // one would succeed. After such a collision, a worker therefore reads more jobs than it needs and picks among them at
-// random. A worker without collisions takes jobs in order, and reads ahead for its next rounds.
+// random. A worker without collisions takes jobs in order, and reads ahead for its next rounds. If reads are slow,
+// as between regions, it sends the next read together with a claim, so that a round takes only the time of the claim.
 //
 // Invariants:
 // - Each answer leads to exactly one request, and a notice to none.
@@ -50,6 +51,7 @@ import {
   noIsolation,
   waitsForOtherQueue
 } from './isolation.ts'
+import { noJob } from './next-jobs.ts'
 import { type DueFront, dueFrontOf, isClaimable, type QueueFront } from './queue-front.ts'
 import { beginRound, type ClaimPlan, decideRound, needsLineWindow, type Round, withGroupStates } from './round.ts'
 import { pauseMs } from './worker-context.ts'
@@ -60,12 +62,16 @@ type Phase =
   | { readonly name: 'reading-front'; readonly limit: number }
   | { readonly name: 'reading-delayed'; readonly front: DueFront; readonly revision: number }
   | { readonly name: 'reading-groups'; readonly round: Round }
+  | { readonly name: 'claiming-and-reading'; readonly limit: number; readonly claimedKeys: ReadonlySet<string> }
 
 /** What the last read of the front is still good for. It is created with the request, so that it misses no notice. */
 interface LastRead {
   /** When it was requested, on the monotonic clock, and how many slots were free then. */
   readonly at: number
   readonly free: number
+  /** How long it has taken, and until when `ahead` may be used. */
+  readonly readMs: number
+  readonly freshUntil: number
   /** Its due jobs that are not claimed yet. Null if it has found other due entries too, or a claim has failed. */
   readonly ahead: DueFront | null
   /** It has found all due entries, and no other has been reported since. */
@@ -108,6 +114,10 @@ const candidatesMin = 32
 const candidatesMax = 2000
 /** A read is used for no longer than this, so that a more urgent job does not wait behind what it has found. */
 const freshMs = 250
+/** A quicker read delays the next claim too little to be worth sending before it is known to be needed. */
+const slowReadMs = 20
+/** A read that comes with a claim can be older than `freshMs` on arrival. It serves the jobs that end this soon. */
+const graceMs = 50
 const spreadMax = 64
 const spreadDecay = 0.95
 
@@ -115,6 +125,8 @@ const betweenRounds: Phase = { name: 'between-rounds' }
 const noRead: LastRead = {
   at: 0,
   free: 0,
+  readMs: 0,
+  freshUntil: 0,
   ahead: null,
   isComplete: true,
   mayMissTicket: false,
@@ -173,6 +185,8 @@ export function stepDispatch(state: DispatchState, event: DispatchEvent, moment:
       // A claim also fails if a producer or an operator has changed the job or its group since the read. That is no
       // collision between workers, so the only worker of a queue keeps taking jobs in order.
       return spread === 1 ? ask(state, { kind: 'count-workers' }) : onFailedClaim(state, true, moment)
+    case 'claimed-and-read':
+      return proceed(withReadAhead(state, event.front, event.readMs, moment), moment)
     case 'workers-counted':
       return onFailedClaim(state, event.count > 1, moment)
   }
@@ -180,7 +194,7 @@ export function stepDispatch(state: DispatchState, event: DispatchEvent, moment:
 
 /** Decides what a worker does between two rounds. */
 function proceed(state: DispatchState, moment: WorkerMoment): DispatchStep {
-  const { ahead, at, isComplete, mayMissTicket, nextAt } = state.lastRead
+  const { ahead, freshUntil, isComplete, mayMissTicket, nextAt } = state.lastRead
   const { now, time, slots, isWatching } = moment
   if (state.isolation.name === 'alone') {
     const { since, until } = state.isolation
@@ -189,19 +203,35 @@ function proceed(state: DispatchState, moment: WorkerMoment): DispatchStep {
   }
   if (isWatching && isComplete && ahead?.due.length === 0 && time < nextAt) return sleepUntil(state, nextAt, moment)
   if (slots.free <= 0) return standAside(state, Infinity)
-  const isFresh = now < at + freshMs && !mayMissTicket
+  const isFresh = now < freshUntil && !mayMissTicket
   if (ahead !== null && ahead.due.length > 0 && isFresh && state.spread === 1) return choose(state, ahead, moment)
   return readFront(state, moment)
 }
 
-function readFront(state: DispatchState, { now, slots }: WorkerMoment): DispatchStep {
+function readFront(before: DispatchState, moment: WorkerMoment): DispatchStep {
+  const { state, limit } = beginRead(before, moment)
+  return ask(state, { kind: 'read-front', limit }, { name: 'reading-front', limit })
+}
+
+function beginRead(state: DispatchState, { now, slots }: WorkerMoment): { state: DispatchState; limit: number } {
   const { lastRead, spread } = state
   const inOrder = Math.max(candidatesMin, lastRead.ahead === null ? 2 * slots.free : roundsAhead * slots.concurrency)
   const wanted = spread === 1 ? inOrder : Math.ceil(slots.free * spread)
   // The ticket of a group without running jobs may stand behind those of all groups that have some.
   const limit = Math.min(candidatesMax, wanted + slots.countByGroup().size + 2 * lastRead.leftCount)
-  const reading = { ...state, lastRead: { ...noRead, at: now, free: slots.free } }
-  return ask(reading, { kind: 'read-front', limit }, { name: 'reading-front', limit })
+  return { state: withRead(state, { ...noRead, at: now, freshUntil: now + freshMs, free: slots.free }), limit }
+}
+
+/** Keeps a front that came with a claim if it has only jobs to claim. All other decisions need an ordinary read. */
+function withReadAhead(state: DispatchState, read: QueueFront, readMs: number, moment: WorkerMoment): DispatchState {
+  const { phase, lastRead } = state
+  assert(phase.name === 'claiming-and-reading', 'the front was not requested')
+  const front = dueFrontOf(read, phase.limit, moment.time, () => false)
+  const due = front.due.filter(({ key }) => !phase.claimedKeys.has(key))
+  if (!due.every(isClaimable) || due.some(leftBy(state, moment))) return state
+  // At a follower, a claim takes twice as long as a read. A claim that was held up further has outlasted the read.
+  const freshUntil = Math.max(lastRead.freshUntil, Math.min(moment.now, lastRead.at + 2 * readMs) + graceMs)
+  return withRead(state, { ahead: { ...front, due }, isComplete: false, readMs, freshUntil })
 }
 
 function onFront(before: DispatchState, read: QueueFront, limit: number, moment: WorkerMoment): DispatchStep {
@@ -213,6 +243,7 @@ function onFront(before: DispatchState, read: QueueFront, limit: number, moment:
   // If the longest read has nothing for this worker, another one would show no more.
   const hasSeenAll = front.due.length + left.length < limit || (front.due.length === 0 && limit === candidatesMax)
   const state = withRead(before, {
+    readMs: moment.now - before.lastRead.at,
     ahead: front.due.every(isClaimable) ? front : null,
     isComplete: before.lastRead.isComplete && hasSeenAll,
     // No event says when the worker may take what it leaves to others, so it polls.
@@ -297,17 +328,29 @@ function continueRound(before: DispatchState, round: Round, moment: WorkerMoment
   const { plans, awaited, leftTickets: tickets, ungroupedPlace = before.ungroupedPlace } = decision
   const state = { ...before, backlog: withAwaitedLines(before.backlog, awaited) }
   const suspect = plans.find(({ selection }) => selection.jobs.some(isSuspect))
-  const step = suspect === undefined ? claim({ ...state, ungroupedPlace }, plans) : claimSuspect(state, suspect, moment)
+  const step =
+    suspect === undefined ? claim({ ...state, ungroupedPlace }, plans, moment) : claimSuspect(state, suspect, moment)
   return tickets.length === 0 ? step : after({ kind: 'leave-tickets', tickets, until: moment.time + pauseMs }, step)
 }
 
-function claim(state: DispatchState, plans: readonly ClaimPlan[]): DispatchStep {
+function claim(state: DispatchState, plans: readonly ClaimPlan[], moment: WorkerMoment): DispatchStep {
   const { ahead } = state.lastRead
   const taken = new Set(plans.flatMap(({ selection }) => selection.jobs))
   if (taken.size === 0) return ask(withRead(state, { ahead: null }), { kind: 'claim', plans })
   const rest = ahead && { ...ahead, due: ahead.due.filter(job => !taken.has(job)) }
-  const isolation = beforeOrdinaryJobs(state.isolation)
-  return ask({ ...withRead(state, { ahead: rest }), isolation }, { kind: 'claim', plans })
+  const claiming = { ...withRead(state, { ahead: rest }), isolation: beforeOrdinaryJobs(state.isolation) }
+  if (!readsWithClaim(claiming, moment)) return ask(claiming, { kind: 'claim', plans })
+  const { state: reading, limit } = beginRead(claiming, moment)
+  const claimedKeys = new Set(Array.from(taken, ({ key }) => key))
+  return ask(reading, { kind: 'claim', plans, readLimit: limit }, { name: 'claiming-and-reading', limit, claimedKeys })
+}
+
+/** Whether more jobs wait, and the next round would have to begin with a slow read of them. */
+function readsWithClaim({ lastRead, spread }: DispatchState, { now, slots }: WorkerMoment): boolean {
+  const { ahead, readMs, freshUntil, leftCount } = lastRead
+  if (ahead === null || readMs < slowReadMs || spread > 1 || leftCount > 0) return false
+  if (ahead.beyondJobs !== noJob && ahead.due.length < slots.concurrency) return true
+  return ahead.due.length > 0 && now + 2 * readMs + graceMs >= freshUntil
 }
 
 /** Claims a job that must run alone (see `isolation.ts`), unless it has to wait. */

@@ -2,6 +2,7 @@
 import { hasCode } from '../../base/errors/errors.ts'
 import { letExpire } from '../../client/lock/lease.ts'
 import type { Terms } from '../format/job-record.ts'
+import type { QueueSection } from '../format/queue-keys.ts'
 import type { Claim, Registration, StepSize } from '../store/job-table.ts'
 import { initialDispatch, stepDispatch } from './dispatch.ts'
 import type {
@@ -15,7 +16,7 @@ import type {
 import { readGroups } from './group-state.ts'
 import { Lookout } from './lookout.ts'
 import { promoteBatch, readDelayedEntries } from './promotion.ts'
-import { readQueueFront } from './queue-front.ts'
+import { type QueueFront, readQueueFront } from './queue-front.ts'
 import { registeredWorkers } from './registration.ts'
 import type { ClaimPlan } from './round.ts'
 import type { SlotUse } from './slots.ts'
@@ -33,6 +34,8 @@ export class Dispatcher {
   readonly #wakeup: Wakeup
   readonly #lookout: Lookout
   #state = initialDispatch
+  /** The sections that had entries in the last front, if that was too long for one range. */
+  #crowded: readonly QueueSection[] = []
 
   constructor(context: WorkerContext, slots: SlotUse, start: JobStarter) {
     this.#context = context
@@ -106,8 +109,7 @@ export class Dispatcher {
         await this.#wakeup.wait(signal, request.ms)
         return { kind: 'woken' }
       case 'read-front':
-        await jobs.awaitClock({ signal })
-        return { kind: 'front-read', front: await readQueueFront(jobs, request.limit, { signal }) }
+        return { kind: 'front-read', front: (await this.#readFront(request.limit, signal)).front }
       case 'read-delayed':
         return { kind: 'delayed-read', entries: await readDelayedEntries(jobs, signal) }
       case 'promote':
@@ -115,13 +117,27 @@ export class Dispatcher {
         return { kind: 'promoted' }
       case 'read-groups':
         return { kind: 'groups-read', states: await readGroups(jobs, request.groups, request.depth) }
-      case 'claim':
-        return { kind: 'claimed', hasAll: await this.#claimAll(request.plans, registration) }
+      case 'claim': {
+        const read = request.readLimit === undefined ? null : this.#readFront(request.readLimit, signal)
+        // A failed read must not end this request before the claimed jobs have started.
+        read?.catch(() => {})
+        const hasAll = await this.#claimAll(request.plans, registration)
+        return hasAll && read !== null ? { kind: 'claimed-and-read', ...(await read) } : { kind: 'claimed', hasAll }
+      }
       case 'claim-suspect':
         return { kind: 'claimed', hasAll: await this.#claimSuspect(request.plan, request.until, registration) }
       case 'count-workers':
         return { kind: 'workers-counted', count: (await registeredWorkers(jobs, { signal })).length }
     }
+  }
+
+  async #readFront(limit: number, signal: AbortSignal): Promise<{ front: QueueFront; readMs: number }> {
+    const { jobs } = this.#context
+    const begunAt = jobs.env.now()
+    await jobs.awaitClock({ signal })
+    const front = await readQueueFront(jobs, limit, { signal }, this.#crowded)
+    this.#crowded = front.entries.length < limit ? [] : front.entries.map(({ section }) => section)
+    return { front, readMs: jobs.env.now() - begunAt }
   }
 
   /** Claims and starts the jobs of these plans. Returns whether all claims have succeeded. */

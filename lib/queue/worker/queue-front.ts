@@ -10,7 +10,7 @@ export interface FrontEntry extends Candidate {
 }
 
 export interface QueueFront {
-  /** The revision of the first read. A watch that begins after it misses no later entry. */
+  /** The revision of the earliest read. A watch that begins after it misses no later entry. */
   readonly revision: number
   /** Includes entries that are not due yet. It is empty while the queue is paused. */
   readonly entries: readonly FrontEntry[]
@@ -26,8 +26,17 @@ export interface DueFront {
   readonly beyondTickets: number
 }
 
-/** Reads the first `limit` entries of each section. One read is enough if all sections together have fewer. */
-export async function readQueueFront({ store }: JobTable, limit: number, options: CallOptions): Promise<QueueFront> {
+/**
+ * Reads the first `limit` entries of each section. One range is enough if all sections together have fewer. Otherwise
+ * the sections behind its end take a second round trip.
+ * @param crowded - The sections that probably have entries. Another range begins behind each, in the first round trip.
+ */
+export async function readQueueFront(
+  { store }: JobTable,
+  limit: number,
+  options: CallOptions,
+  crowded: readonly QueueSection[] = []
+): Promise<QueueFront> {
   const read = async (bounds: { from: string; to: string }, most: number) => {
     const range = store.range({ ...bounds, limit: most, ...options })
     const found = await range.toArray()
@@ -39,15 +48,21 @@ export async function readQueueFront({ store }: JobTable, limit: number, options
     }
     return { found, revision, entries }
   }
-  const { found, revision, entries } = await read({ from: duePrefix, to: sections.timed.to }, limit)
-  if (found.some(({ key }) => key === pausedKey)) return { revision, entries: [] }
-  if (found.length < limit) return { revision, entries }
-  const last = found.at(-1)!.key
-  const rest = Object.entries(sections).flatMap(([name, { from, to }]) => {
-    const missing = limit - entries.filter(({ section }) => section === name).length
-    return to <= last || missing === 0 ? [] : read({ from: from > last ? from : `${last}\0`, to }, missing)
+  const ends = [...new Set([...crowded.map(name => sections[name].to), sections.timed.to])].toSorted()
+  const parts = await Promise.all(ends.map((to, at) => read({ from: ends[at - 1] ?? duePrefix, to }, limit)))
+  const revision = Math.min(...parts.map(part => part.revision))
+  if (parts[0]!.found.some(({ key }) => key === pausedKey)) return { revision, entries: [] }
+  const completed = parts.map(async ({ found, entries }, at) => {
+    if (found.length < limit) return entries
+    const last = found.at(-1)!.key
+    const rest = Object.entries(sections).flatMap(([name, { from, to }]) => {
+      const missing = limit - entries.filter(({ section }) => section === name).length
+      if (to <= last || to > ends[at]! || missing === 0) return []
+      return read({ from: from > last ? from : `${last}\0`, to }, missing)
+    })
+    return [...entries, ...(await Promise.all(rest)).flatMap(each => each.entries)]
   })
-  return { revision, entries: [...entries, ...(await Promise.all(rest)).flatMap(each => each.entries)] }
+  return { revision, entries: (await Promise.all(completed)).flat() }
 }
 
 /** Sorts out a front that was read with `limit` entries for each section. `time` is in Unix milliseconds. */

@@ -64,6 +64,63 @@ void t.test('what was read ahead serves for a quarter of a second', async t => {
   t.equal(worker.send({ kind: 'started' }), 'read-front 32', 'and not after an error')
 })
 
+void t.test('a slow read goes with a claim if the next round would have to wait for it', async t => {
+  const first = (ms: number, count: number, left: string[] = []) => workerWith({ ms, left }).finds(...jobs(count))
+  t.equal(first(67, 2), 'claim 0 and read 32')
+  t.equal(first(66, 2), 'claim 0', 'not while the last read stays fresh')
+  t.equal(first(150, 1), 'claim 0', 'not after the last job')
+  t.equal(first(150, 3, ['2']), 'claim 0', 'not beside jobs that the worker leaves to others')
+  const reads = (ms: number, free: number): boolean =>
+    workerWith({ ms, free })
+      .finds(...jobs(32))
+      .includes('read')
+  t.strictSame([reads(20, 32), reads(20, 31), reads(19, 32)], [true, false, false], 'when a long front is used up')
+  const worker = workerWith({ ms: 150 })
+  worker.finds(...jobs(3))
+  t.strictSame(
+    [worker.claims(false), worker.send({ kind: 'workers-counted', count: 2 })],
+    ['count-workers', 'read-front 2']
+  )
+  worker.ms += 150
+  t.equal(worker.finds(...jobs(2)), 'claim 1', 'not after a collision')
+})
+
+void t.test('a front that comes with a claim serves the next round if it has only jobs to claim', async t => {
+  const backlog = jobs(3)
+  const claiming = (): ScriptedWorker => {
+    const worker = workerWith({ ms: 150, isWatching: true, left: ['left'] })
+    worker.finds(...backlog)
+    return worker
+  }
+  for (const front of [backlog, backlog.slice(1)]) t.equal(claiming().claimsAndFinds(front, 150), 'claim 1 and read 32')
+  t.equal(claiming().claimsAndFinds([ready('urgent', 1), ...backlog], 150), 'claim urgent and read 32')
+  t.equal(claiming().claimsAndFinds(backlog, 1), 'claim 1', 'reads have become quick')
+  for (const entry of [ticket('g'), scheduled('due', {}), ready('left')])
+    t.equal(claiming().claimsAndFinds([entry, ...backlog], 150), 'read-front 32')
+  t.equal(claiming().claimsAndFinds([timed('later', 2 * noon)], 150), 'read-front 32', 'no worker sleeps on it')
+  const worker = claiming()
+  worker.send({ kind: 'slot-freed', mayWakeGroup: true })
+  t.equal(worker.claimsAndFinds(backlog, 150), 'read-front 32', 'a group may have got a ticket meanwhile')
+})
+
+void t.test('a front that comes with a claim expires, also while that claim is held up', async t => {
+  const backlog = jobs(2)
+  const next = (readMs: number, claimMs: number, jobMs: number): string => {
+    const worker = workerWith({ ms: 150 })
+    worker.finds(...backlog)
+    worker.free = 0
+    worker.claimsAndFinds(backlog, readMs, claimMs)
+    worker.free = 1
+    return worker.wakes(jobMs)
+  }
+  for (const [readMs, claimMs, jobMs] of [
+    [150, 150, 99],
+    [300, 300, 49],
+    [150, 349, 0]
+  ] as const)
+    t.strictSame([next(readMs, claimMs, jobMs), next(readMs, claimMs, jobMs + 1)], ['claim 1', 'read-front 32'])
+})
+
 void t.test('the slot that a group frees goes to no job that was read before', async t => {
   const worker = new ScriptedWorker(2)
   worker.finds(...jobs(9))

@@ -68,6 +68,12 @@ export class ScriptedWorker {
     return this.send({ kind: 'claimed', hasAll })
   }
 
+  /** The claim succeeds after `claimMs`, and its concurrent read has found these entries after `readMs`. */
+  claimsAndFinds(entries: FrontEntry[], readMs: number, claimMs = readMs): string {
+    this.ms += claimMs
+    return this.send({ kind: 'claimed-and-read', front: { revision: this.revision, entries }, readMs })
+  }
+
   /** Ends the oldest suspect. */
   endsSuspect(hasRun = true): string {
     return this.send({ kind: 'suspect-ended', hasRun, until: this.#isolationDeadlines.shift()! })
@@ -101,9 +107,11 @@ function detailsOf(step: DispatchAction | DispatchRequest): readonly (string | n
     case 'promote':
       return idsOf([...step.batch.jobs, ...step.batch.tickets])
     case 'claim':
-      return step.plans.flatMap(({ entries, selection: { jobs, group } }) =>
-        jobs.length > 0 ? idsOf(jobs) : `(${group === undefined ? 'remove' : 'visit'} ${idsOf(entries).join()})`
-      )
+      return step.plans
+        .flatMap(({ entries, selection: { jobs, group } }) =>
+          jobs.length > 0 ? idsOf(jobs) : `(${group === undefined ? 'remove' : 'visit'} ${idsOf(entries).join()})`
+        )
+        .concat(step.readLimit === undefined ? [] : `and read ${step.readLimit}`)
     case 'claim-suspect':
       return idsOf(step.plan.selection.jobs)
     case 'pass-on':
