@@ -24,6 +24,8 @@ export const defaultConfig = {
   /** A candidate that was refused only by other candidates retries after a random time between these two. */
   voteRetryMsMin: 10,
   voteRetryMsMax: 40,
+  /** How often a pre-candidate yields until it next knows a leader. Each time can cost an election timeout. */
+  yieldsMax: 1,
   /** A read round that takes longer than this goes to all voters, and the next round no longer waits for it. */
   readSpreadMs: 10,
   /** Maximum number of overlapping read rounds. It is enough for a round trip of `electionTimeoutMsMax`. */

@@ -218,6 +218,7 @@ function onLeaderContact(state: RaftState, from: MemberKey): void {
   state.lastLeaderContactAt = state.now
   state.lastLeaderMessageAt = state.now
   state.refusedOlderLog = false
+  state.yields = 0
   state.lastLedTerm = state.term
   state.resetElection()
 }

@@ -58,7 +58,7 @@ export interface Append {
   /** At most `appendBlocksMax`. */
   readonly blocks: readonly Block[]
   readonly commit: Index
-  /** The latest ReadIndex round of this leader; 0 before the first. */
+  /** The latest round that the receiver has to answer; 0 before the first. */
   readonly round: number
   /** Cluster time of the leader in milliseconds. */
   readonly time: number

@@ -63,8 +63,8 @@ export class Member {
   }
 }
 
-/** With these limits, a core follows the rules of release 0.9.0: it runs one read round at a time. */
-const formerRules: Partial<RaftConfig> = { readRoundsMax: 1 }
+/** With these limits, a core follows the rules of release 0.9.0: it runs one read round at a time, and never yields. */
+const formerRules: Partial<RaftConfig> = { readRoundsMax: 1, yieldsMax: 0 }
 
 export interface CoreClusterOptions {
   readonly count: number

@@ -120,10 +120,10 @@ export const readRounds: readonly Mutant[] = [
       {
         file: 'lib/raft/read-index.ts',
         find: 'round.begunAt + promisedMs',
-        replace: 'Math.min(round.begunAt + 1_000, this.#begunAt) + promisedMs'
+        replace: 'this.#begunAt + promisedMs'
       }
     ],
-    by: model
+    by: { scenario: 'reads/lease-counts-from-its-own-round' }
   },
   {
     name: 'renews-an-ended-lease-with-an-earlier-round',
