@@ -47,7 +47,7 @@ export class LeaderDuties {
     if (raft.status.awaitsSnapshot || run.isSealed) return void proposer.propose(now)
     const expiryRecord = expiry.recordToPropose(clusterTime.advance(now))
     const expiryIndex = proposer.propose(now, this.#timeRecord(now) ?? this.#ownRecord(now), expiryRecord)
-    if (expiryRecord !== null) expiry.proposed(expiryIndex)
+    if (expiryRecord !== null) expiry.proposed(expiryIndex, clusterTime.time)
     if (proposer.mayPropose(now)) scheduleTurn()
   }
 
