@@ -1,9 +1,10 @@
-// `ready`: declares the indexes of a collection, and waits for their builds.
+// `ready`: declares the indexes of a collection, and waits for their builds. Each request serves all of the indexes.
 
 import { rejectUnknownOptions } from '../base/arguments.ts'
 import { hasCode, StrettoError } from '../base/errors/errors.ts'
 import { quote } from '../base/errors/message-text.ts'
 import { type CallOptions, knownOptions } from '../client/options.ts'
+import { readIndexStatuses } from '../client/store-requests.ts'
 import type { IndexStatus } from '../protocol/kv/indexes/inspection.ts'
 import { declarationOf, retryAfterFailureMs } from './definition/declaration.ts'
 import type { ParsedIndex } from './definition/parse-indexes.ts'
@@ -24,25 +25,20 @@ export async function awaitIndexes(scope: CollectionScope, options: CallOptions 
   scope.noteUse()
   // An index that cannot be declared fails the call before any build has ended.
   const retryUntil = firstReadiness === undefined ? -Infinity : session.deadline({})
-  for (const index of scope.indexes) await declareIndex(scope, index, nextLimits, retryUntil)
-  for (const index of scope.indexes) {
-    let status: IndexStatus | null = null
-    try {
-      for (let pauses = 0; ; pauses++) {
-        status = await waitFor(session.context, nextLimits(), isWanted => readStatus(scope, index, isWanted))
-        if (status?.state === 'ready') break
-        if (status?.state === 'invalid')
-          throw new StrettoError(
-            'CONDITION_FAILED',
-            `the index ${quote(index.name)} is invalid: run \`stretto index rebuild ${status.id}\``
-          )
-        await pause(session.context, { deadline: deadline ?? Infinity, signal: options.signal }, backoffMs(pauses))
-      }
-    } catch (cause) {
-      if (status === null || !hasCode(cause, 'TIMED_OUT')) throw cause
-      const text = `the index ${quote(index.name)} is still being built: ${(cause as Error).message}`
-      throw new StrettoError('TIMED_OUT', text, { fate: 'not-applied', cause })
+  if (scope.indexes.length === 0) return
+  await declareIndexes(scope, nextLimits, retryUntil)
+  let building: readonly ParsedIndex[] | null = null
+  try {
+    for (let pauses = 0; ; pauses++) {
+      const indexes: readonly ParsedIndex[] = building ?? scope.indexes
+      building = await waitFor(session.context, nextLimits(), isWanted => findBuilding(scope, indexes, isWanted))
+      if (building.length === 0) return
+      await pause(session.context, { deadline: deadline ?? Infinity, signal: options.signal }, backoffMs(pauses))
     }
+  } catch (cause) {
+    if (building === null || !hasCode(cause, 'TIMED_OUT')) throw cause
+    const text = `the index ${quote(building[0]!.name)} is still being built: ${(cause as Error).message}`
+    throw new StrettoError('TIMED_OUT', text, { fate: 'not-applied', cause })
   }
 }
 
@@ -50,16 +46,17 @@ export async function awaitIndexes(scope: CollectionScope, options: CallOptions 
  * The first index of a cluster raises its machine version. Just after a start, that may be refused for a moment,
  * because another member or the backup is still starting.
  */
-async function declareIndex(
+async function declareIndexes(
   scope: CollectionScope,
-  index: ParsedIndex,
   nextLimits: () => WaitLimits,
   retryUntil: number
-): Promise<void> {
+): Promise<unknown> {
   const { context } = scope.session
   for (;;) {
     try {
-      return await waitFor(context, nextLimits(), isWanted => scope.declare(index, isWanted))
+      return await waitFor(context, nextLimits(), isWanted =>
+        Promise.all(scope.indexes.map(index => scope.declare(index, isWanted)))
+      )
     } catch (error) {
       const isDelayed = error instanceof StrettoError && error.reason === 'machine-version'
       if (!isDelayed || context.env.now() >= retryUntil) throw error
@@ -68,30 +65,46 @@ async function declareIndex(
   }
 }
 
-/** Resolves with null if the caller no longer waits. */
-async function readStatus(
+/** Resolves with those of the indexes that are not built yet. */
+async function findBuilding(
   scope: CollectionScope,
-  index: ParsedIndex,
+  indexes: readonly ParsedIndex[],
   isWanted: () => boolean
-): Promise<IndexStatus | null> {
-  const declaration = declarationOf(scope.session, index)
+): Promise<readonly ParsedIndex[]> {
   while (isWanted()) {
     // A long build must not make the index look unused.
     scope.noteUse()
-    await scope.declare(index, isWanted)
+    await Promise.all(indexes.map(index => scope.declare(index, isWanted)))
     if (!isWanted()) break
+    let listing: Promise<IndexStatus[]> | undefined
+    const list = () => (listing ??= readIndexStatuses(scope.session))
     try {
-      const status = await declaration.inspect(scope.namespace.prefix)
-      if (status !== null) return status
+      const built = await Promise.all(indexes.map(index => isBuilt(scope, index, list)))
+      if (!built.includes(null)) return indexes.filter((_, at) => !built[at])
     } catch (error) {
-      if (hasCode(error, 'TIMED_OUT')) continue
-      throw error
+      if (!hasCode(error, 'TIMED_OUT')) throw error
     }
-    if (declaration.isEnforced)
-      throw new StrettoError(
-        'PERMISSION_DENIED',
-        'with nodes of 0.5.0, `ready` needs the permission to read the collection'
-      )
   }
-  return null
+  return indexes
+}
+
+/** Resolves with null if the index has been dropped, and had to be declared again. */
+async function isBuilt(
+  scope: CollectionScope,
+  index: ParsedIndex,
+  list: () => Promise<IndexStatus[]>
+): Promise<boolean | null> {
+  const declaration = declarationOf(scope.session, index)
+  const status = await declaration.inspect(scope.namespace.prefix, list)
+  if (status?.state === 'invalid')
+    throw new StrettoError(
+      'CONDITION_FAILED',
+      `the index ${quote(index.name)} is invalid: run \`stretto index rebuild ${status.id}\``
+    )
+  if (status === null && declaration.isEnforced)
+    throw new StrettoError(
+      'PERMISSION_DENIED',
+      'with nodes of 0.5.0, `ready` needs the permission to read the collection'
+    )
+  return status && status.state === 'ready'
 }

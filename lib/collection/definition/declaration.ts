@@ -103,15 +103,16 @@ export class IndexDeclaration {
   /**
    * Asks for the state of the confirmed index, and notes whether it is enforced. Concurrent callers share one request.
    * Resolves with null if the index is not listed.
+   * @param list - Lets several indexes share a request. It must not have been sent before this one was confirmed.
    */
-  inspect(namespace: Uint8Array): Promise<IndexStatus | null> {
-    this.#inspection ??= this.#inspect(namespace).finally(() => (this.#inspection = null))
+  inspect(namespace: Uint8Array, list = () => readIndexStatuses(this.#session)): Promise<IndexStatus | null> {
+    this.#inspection ??= this.#inspect(namespace, list()).finally(() => (this.#inspection = null))
     return this.#inspection
   }
 
-  async #inspect(namespace: Uint8Array): Promise<IndexStatus | null> {
+  async #inspect(namespace: Uint8Array, listing: Promise<IndexStatus[]>): Promise<IndexStatus | null> {
     const { confirmation } = this
-    const listed = await readIndexStatuses(this.#session)
+    const listed = await listing
     const versions = listed.filter(each => equalBytes(each.definition, this.#definition))
     const newest = versions.at(-1)
     if (newest !== undefined && newest.state !== 'dropping') {
