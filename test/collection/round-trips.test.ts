@@ -1,5 +1,6 @@
 // The round trips of the calls that concern a whole collection, in virtual time.
 import t from 'tap'
+import * as v from 'valibot'
 import { createCollection } from '../../lib/collection/collection.ts'
 import type { KvMachine } from '../../lib/state/kv/kv-machine.ts'
 import { collectionTest, type SimCollections } from '../helpers/sim/sim-collections.ts'
@@ -33,3 +34,27 @@ collectionTest(t, 'ready waits for the last index, and names it at a timeout', a
   Reflect.deleteProperty(indexes, 'nextBuild')
   await t.resolves(items.ready())
 })
+
+for (const [name, roundTripMs, valueBytes, pages] of [
+  ['small pages from a near node', 1, 0, [100, 100, 100, 100]],
+  ['larger pages from a far node', 150, 0, [100, 100, 400, 50]],
+  ['small pages of large records from a far node', 150, 3_000, [100, 100, 100, 50]]
+] as const) {
+  collectionTest(t, `rewrite takes ${name}`, async (t, world) => {
+    const { db, sim } = world
+    const length = pages.reduce((sum, records) => sum + records, 0)
+    const value = JSON.stringify({ text: 'x'.repeat(valueBytes) })
+    await Promise.all(Array.from({ length }, (_, at) => db.put(`r/${at}`, value)))
+    setRoundTrip(world, roundTripMs)
+    const { session } = db.internals
+    const sendWrite = session.sendWrite.bind(session)
+    const writesByTime = new Map<number, number>()
+    session.sendWrite = (...request) => {
+      writesByTime.set(sim.now, (writesByTime.get(sim.now) ?? 0) + 1)
+      return sendWrite(...request)
+    }
+    const items = createCollection(db, 'r/', v.object({ text: v.string(), plan: v.optional(v.string(), 'free') }))
+    t.strictSame(await items.rewrite(), { checked: length, rewritten: length })
+    t.strictSame([...writesByTime.values()], pages)
+  })
+}
