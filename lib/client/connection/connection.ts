@@ -33,6 +33,8 @@ export interface ConnectionOwner {
   /** Called for the first welcome, and for each later one, which reports a new leader or new members. */
   welcomed(connection: Connection, first: boolean): void
   closed(connection: Connection, reason: string): void
+  /** Called twice a second, after a ready connection has checked whether data has arrived. */
+  checked(connection: Connection, now: number): void
 }
 
 /** The requests that wait for responses. */
@@ -199,6 +201,7 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     }
     if (this.#silentChecks > 0 && this.#silentChecks % checksBeforePing === 0) this.ping()
     this.#scheduleSilenceCheck()
+    this.#owner.checked(this, this.#checkedAt)
   }
 
   /** Asks the node for a sign of life, and for the time. The number of a ping is the time of its sending. */

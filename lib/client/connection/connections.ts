@@ -40,6 +40,8 @@ const leaderlessMs = 1000
 const leaderlessDoublingsMax = 4
 /** A node that keeps refusing requests counts as unusable for this time. */
 const refusingMs = 2000
+/** A client that has left the leader because it refused reads or watches returns to it after this time. */
+const returnMs = 5000
 /** After this long without a connection, the client reports that its nodes now belong to another cluster. */
 const replacedMs = 3000
 /** After the computer has slept this long, the connections are replaced. */
@@ -95,6 +97,7 @@ export class Connections implements ConnectionOwner {
   /** When to try other nodes because the active one knows no leader, and how often that has happened in a row. */
   #searchAt = never
   #searches = 0
+  #returnAt = 0
 
   constructor(parts: ConnectionParts, endpoints: Endpoints, owner: ConnectionsOwner) {
     this.#parts = parts
@@ -204,8 +207,10 @@ export class Connections implements ConnectionOwner {
    * Switches to the other connection, if there is one, when a node keeps refusing requests. The refusing connection is
    * closed to make room for a third node in two cases: neither node knows a leader, so both may be partitioned; or the
    * leader's own address is unreachable, but it may be behind one of the caller's endpoints.
+   * @param awaitsLeader - The request has to wait until the leader can serve it, so a follower would be no help.
    */
-  reportRefusals(connection: Connection): void {
+  reportRefusals(connection: Connection, awaitsLeader = false): void {
+    if (awaitsLeader && this.#isAgreedLeader(connection)) return
     const isLeader = connection.nodeId === this.#leader
     if (connection.endpoint.mayBeBalancer && !isLeader) {
       connection.refusesUntil = this.#parts.env.now() + refusingMs
@@ -214,12 +219,24 @@ export class Connections implements ConnectionOwner {
     if (connection !== this.#active || this.#warm === null) return
     this.#swap()
     this.#leader = null
+    this.#returnAt = this.#parts.env.now() + returnMs
     const mayFindLeader = !isLeader && this.#endpoints.all.some(({ nodeId, inUse }) => nodeId === null && !inUse)
     if (this.#isLeaderless ? this.#endpoints.hasSpareNode : mayFindLeader) connection.close(notNeeded)
     // Nodes repeat their welcome only once a minute: two followers would refuse in turn, and nobody
     // would dial the leader.
     else if (this.#active.welcome!.leader !== connection.nodeId) this.#leader = this.#active.welcome!.leader
     this.#owner.activeChanged()
+  }
+
+  /** Whether both connected nodes name the node of this connection as their leader. */
+  #isAgreedLeader({ nodeId }: Connection): boolean {
+    return this.#active?.welcome!.leader === nodeId && this.#warm?.welcome!.leader === nodeId
+  }
+
+  checked(connection: Connection, now: number): void {
+    // The next welcome would also lead back to the leader, but it can be a minute away.
+    if (connection === this.#warm && now >= this.#returnAt && this.#isAgreedLeader(connection))
+      this.welcomed(connection, false)
   }
 
   /** There are two ready connections, and neither node knows a leader: both may be partitioned from the others. */

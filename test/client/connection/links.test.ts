@@ -4,6 +4,7 @@ import { backOffMsMax } from '../../../lib/client/connection/endpoints.ts'
 import { Client } from '../../../lib/client/kv-client.ts'
 import { clientFrameKind, readHello } from '../../../lib/protocol/client.ts'
 import { ClientHarness } from '../../helpers/client/client-harness.ts'
+import type { ModelNode } from '../../helpers/client/model-cluster.ts'
 
 const { command, hello, read } = clientFrameKind
 
@@ -361,6 +362,52 @@ void t.test('a node that keeps refusing is replaced by the other one', async t =
   t.same(await rig.settled(db.put('k', 'v')), { revision: 2 })
   t.ok(rig.time.now - before < 200)
   await rig.settled(db.close())
+})
+
+/** Lets a node refuse its next frames of one kind. */
+function refuseNext(node: ModelNode, kind: number, count: number): void {
+  let refusals = 0
+  node.intercept = (frame, link) => {
+    const refuses = frame[4] === kind && refusals++ < count
+    if (refuses) link.refuse(frame, { code: 'UNAVAILABLE', retryAfterMs: 50 })
+    return refuses
+  }
+}
+
+void t.test('a client stays with a leader that refuses writes, unless the second node doubts that it leads', async t => {
+  const rig = new ClientHarness(2)
+  const db = await rig.readyClient()
+  const follower = rig.node('n2')
+  refuseNext(rig.node('n1'), command, 7)
+  await rig.settled(db.put('k', 'v'))
+  t.equal(follower.kinds(command).length, 0)
+  follower.leaderBelief = null
+  follower.sendWelcome()
+  refuseNext(rig.node('n1'), command, 7)
+  await rig.settled(db.put('k', 'w'))
+  t.equal(follower.kinds(command).length, 1)
+  await rig.settled(db.close())
+})
+
+void t.test('a client leaves a leader that refuses reads, and returns after five seconds if it still leads', async t => {
+  for (const stillLeads of [true, false]) {
+    const rig = new ClientHarness(2)
+    const db = await rig.readyClient()
+    const leader = rig.node('n1')
+    refuseNext(leader, read, 3)
+    await rig.settled(db.get('k'))
+    if (!stillLeads) {
+      rig.node('n2').leaderBelief = 'n3'
+      rig.node('n2').sendWelcome()
+    }
+    rig.time.run(4_500)
+    await rig.settled(db.put('k', 'v'))
+    t.equal(leader.kinds(command).length, 0)
+    rig.time.run(1_100)
+    await rig.settled(db.put('k', 'w'))
+    t.equal(leader.kinds(command).length, stillLeads ? 1 : 0)
+    await rig.settled(db.close())
+  }
 })
 
 // Counted over all nodes, the first refusal of a sound node would send the client back to one without a leader.
