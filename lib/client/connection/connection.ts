@@ -1,7 +1,7 @@
 // A connection to one node: handshake, batched frames, dispatch of responses, and detection of a silent peer.
 
 import { alignedDelay } from '../../base/aligned-delay.ts'
-import { concatBytes } from '../../base/bytes.ts'
+import { concatBytes, readU32 } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors/errors.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet, Closed } from '../../network/net.ts'
@@ -18,6 +18,7 @@ import {
 } from '../../protocol/client.ts'
 import { type TimerWheel, tickOf, WheelTimer } from '../core/timer-wheel.ts'
 import type { Endpoint } from './endpoints.ts'
+import { RoundTrip, toleranceMs } from './round-trip.ts'
 
 const silenceCheckMs = 500
 /**
@@ -76,6 +77,9 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   avoidedUntil = 0
   /** Until this time, the client looks for another node behind the same address, because this one keeps refusing. */
   refusesUntil = 0
+  /** It was dialled to measure its round trip, so the owner gets its welcome only after the first pong. */
+  isProbe = false
+  readonly roundTrip = new RoundTrip()
   readonly #parts: ConnectionParts
   readonly #owner: ConnectionOwner
   readonly #link: ClientLink
@@ -115,6 +119,11 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     return this.welcome === null ? 0 : Math.max(0, Math.floor(this.welcome.clusterTime + now - this.welcomeAt))
   }
 
+  /** A node without a leader falls behind, so its distance is no reason to prefer it. */
+  isNearerThan(other: Connection, now: number): boolean {
+    return this.welcome!.leader !== null && this.roundTrip.isNearerThan(other.roundTrip, now)
+  }
+
   /** Adds a frame to the next message. */
   send(frame: Uint8Array): void {
     if (!this.#closed) this.#outbox.push(frame)
@@ -151,6 +160,7 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   open(link: ClientLink): void {
     if (this.#closed) return
     this.#open = true
+    this.roundTrip.sent(this.#parts.env.now())
     link.send(writeHello({ ...this.#parts.hello, ...this.#parts.net.login?.() }))
   }
 
@@ -204,9 +214,20 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     this.#owner.checked(this, this.#checkedAt)
   }
 
-  /** Asks the node for a sign of life, and for the time. The number of a ping is the time of its sending. */
+  /** Asks the node for a sign of life, and for the time. */
   ping(): void {
-    this.#link.send(writeControlFrame(clientFrameKind.ping, this.#parts.env.now()))
+    this.#link.send(this.#beginPing(this.#parts.env.now()))
+  }
+
+  /** Adds a ping to the next message if one is due. */
+  measure(now: number): void {
+    if (now >= this.roundTrip.dueAt) this.send(this.#beginPing(now))
+  }
+
+  /** The number of a ping is the time of its sending, modulo 2^32. */
+  #beginPing(now: number): Uint8Array {
+    this.roundTrip.sent(now)
+    return writeControlFrame(clientFrameKind.ping, now)
   }
 
   #take(frame: Uint8Array): void {
@@ -215,6 +236,18 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     if (kind === clientFrameKind.pong || this.welcome === null) this.lastTime = [frame, env.now(), env.wallClock?.()]
     if (kind === clientFrameKind.welcome) this.#handleWelcome(readWelcome(frame))
     else if (kind !== clientFrameKind.pong) this.#parts.requests.receive(frame, this)
+    else if (this.welcome !== null) this.#handlePong(readU32(frame, 8), env.now())
+  }
+
+  /** A node that waits for memory sends pongs with the number 0. They count as very late answers, as they should. */
+  #handlePong(sentAt: number, now: number): void {
+    const { endpoint, roundTrip } = this
+    roundTrip.answered((now - sentAt) >>> 0, now)
+    // A node is often slow just after its restart. So the estimate rises in steps, which leaves it further probes.
+    endpoint.roundTripMs = Math.min(roundTrip.shortestMs, 2 * (endpoint.roundTripMs ?? Infinity) + toleranceMs)
+    if (!this.isProbe) return
+    this.isProbe = false
+    this.#owner.welcomed(this, true)
   }
 
   #handleWelcome(welcome: Welcome): void {
@@ -225,9 +258,11 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     this.welcomeAt = this.#parts.env.now()
     if (first) {
       this.readyAt = this.welcomeAt
+      this.roundTrip.answered(this.readyAt - this.roundTrip.sentAt, this.readyAt)
       this.#scheduleSilenceCheck()
     }
-    this.#owner.welcomed(this, first)
+    if (this.isProbe) this.ping()
+    else this.#owner.welcomed(this, first)
   }
 
   #scheduleSilenceCheck(): void {

@@ -2,7 +2,9 @@
 //
 // A client keeps up to two connections. The active one carries its requests, and goes to the leader if that is
 // reachable, which saves a hop. The warm one is a standby at another node: when the active one fails, the client
-// switches without waiting for a dial. Reads that any node can answer use both.
+// switches without waiting for a dial. Reads that any node can answer use both, unless one node is nearer
+// (`round-trip.ts`). If both are far, such reads also start probes: dials that measure the round trip to another node,
+// which replaces the warm one if it is nearer than both. A client without such reads neither measures nor probes.
 //
 // The client starts from the caller's endpoints and learns the other members from each welcome. A slow dial is hedged
 // by dialling the next endpoint in parallel, and a failed endpoint is retried with exponential backoff and jitter. If
@@ -17,6 +19,7 @@ import { StrettoError } from '../../base/errors/errors.ts'
 import { Connection, type ConnectionOwner, type ConnectionParts } from './connection.ts'
 import { backOffMsMax, backOffMsMin, type Endpoint, type Endpoints } from './endpoints.ts'
 import { RedialSchedule } from './redial-schedule.ts'
+import { toleranceMs } from './round-trip.ts'
 
 /**
  * If a dial gets no welcome within this time, the client dials the next endpoint in parallel. It goes on until one
@@ -98,6 +101,7 @@ export class Connections implements ConnectionOwner {
   #searchAt = never
   #searches = 0
   #returnAt = 0
+  #probeAt = 0
 
   constructor(parts: ConnectionParts, endpoints: Endpoints, owner: ConnectionsOwner) {
     this.#parts = parts
@@ -111,16 +115,31 @@ export class Connections implements ConnectionOwner {
   }
 
   /**
-   * Returns the connection for a read that any node can answer. It prefers a node in this process, otherwise
-   * alternates, and skips an avoided node.
+   * Returns the connection for a read that any node can answer. It prefers a node in this process, then a nearer
+   * one, otherwise alternates, and skips an avoided node.
    */
   nextForRead(now: number): Connection | null {
     const warm = this.#warm
     if (warm === null || warm.avoidedUntil > now) return this.#active
     if (this.#active === null || this.#active.avoidedUntil > now || warm.isLocal) return warm
     if (this.#active.isLocal) return this.#active
+    this.#measure(this.#active, warm, now)
+    if (warm.isNearerThan(this.#active, now)) return warm
+    if (this.#active.isNearerThan(warm, now)) return this.#active
     this.#warmIsNext = !this.#warmIsNext
     return this.#warmIsNext ? this.#active : warm
+  }
+
+  /** Pings both nodes if one is far, and probes a further node if both are. A short-lived client does not probe. */
+  #measure(active: Connection, warm: Connection, now: number): void {
+    if (Math.max(active.roundTrip.shortestMs, warm.roundTrip.shortestMs) <= toleranceMs) return
+    active.measure(now)
+    warm.measure(now)
+    const belowMs = Math.min(active.roundTrip.shortestMs, warm.roundTrip.shortestMs) - toleranceMs
+    if (belowMs <= 0 || now < this.#probeAt || now - active.readyAt < stableMs) return
+    this.#probeAt = now + hedgeMs
+    const next = this.#endpoints.next(now, this.#parts.env, belowMs)
+    if (typeof next !== 'number') this.#dial(next, true)
   }
 
   /** The other ready connection; null if there is none or it is avoided. */
@@ -331,21 +350,31 @@ export class Connections implements ConnectionOwner {
   /** Uses a new ready connection as active or warm one; closes it and returns false if neither is needed. */
   #admit(connection: Connection): boolean {
     this.#dials.delete(connection)
-    const { nodeId } = connection
+    const { nodeId, welcomeAt: now } = connection
     const isKnown = this.#active?.nodeId === nodeId || this.#warm?.nodeId === nodeId
     if (this.#active === null) this.#active = connection
     else if (this.#isBetter(connection)) this.#activate(connection)
     else if (!isKnown && this.#warm === null) this.#warm = connection
     else if (!isKnown && (nodeId === connection.welcome!.leader || connection.isLocal)) {
-      // Keep the earlier connection that goes to the local node, or else the active one.
-      if (this.#warm!.isLocal) this.#swap()
-      this.#warm!.close(notNeeded)
-      this.#warm = connection
-    } else {
+      // Keep the earlier connection that goes to the local node, or else to the nearer one, or else the active one.
+      if (this.#warm!.isLocal || (!this.#active.isLocal && this.#warm!.isNearerThan(this.#active, now))) this.#swap()
+      this.#replaceWarm(connection)
+    } else if (!isKnown && this.#isBetterStandby(connection, now)) this.#replaceWarm(connection)
+    else {
       connection.close(notNeeded)
       return false
     }
     return true
+  }
+
+  #isBetterStandby(connection: Connection, now: number): boolean {
+    return [this.#active!, this.#warm!].every(other => !other.isLocal && connection.isNearerThan(other, now))
+  }
+
+  #replaceWarm(connection: Connection): void {
+    const former = this.#warm!
+    this.#warm = connection
+    former.close(notNeeded)
   }
 
   /** The client has no node that serves. One in the process of a node reaches all members, and needs no balancer. */
@@ -415,7 +444,9 @@ export class Connections implements ConnectionOwner {
       const leader = this.#leader === null ? undefined : this.#endpoints.ofNode(this.#leader)
       if (leader !== undefined && leader.nodeId !== this.#active.nodeId)
         wakeAt = Math.min(wakeAt, this.#dialPreferred(leader, now))
-      if (this.#warm === null && this.#dials.size === 0) wakeAt = Math.min(wakeAt, this.#dialBest(now))
+      // A probe often goes to a node that is down, so the standby does not wait for it.
+      if (this.#warm === null && [...this.#dials].every(dial => dial.isProbe))
+        wakeAt = Math.min(wakeAt, this.#dialBest(now))
     }
     this.#wakeAt(Math.min(wakeAt, this.#searchAt), now)
   }
@@ -486,10 +517,12 @@ export class Connections implements ConnectionOwner {
   }
 
   /** Returns when to try again, which is never, because the end of the dial decides that. */
-  #dial(endpoint: Endpoint): number {
+  #dial(endpoint: Endpoint, isProbe = false): number {
     endpoint.inUse = true
     const doublings = Math.min(welcomeTimeoutDoublingsMax, endpoint.failures + (this.#active === null ? 0 : 2))
-    this.#dials.add(new Connection(this.#parts, endpoint, this, welcomeTimeoutMs * 2 ** doublings))
+    const dial = new Connection(this.#parts, endpoint, this, welcomeTimeoutMs * 2 ** doublings)
+    dial.isProbe = isProbe
+    this.#dials.add(dial)
     return never
   }
 

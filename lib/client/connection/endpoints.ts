@@ -6,6 +6,14 @@ import type { Welcome } from '../../protocol/client.ts'
 
 export const backOffMsMin = 10
 export const backOffMsMax = 1000
+/** The pause before the next probe grows with each failure, and stays at about a fifth of the outage so far. */
+const probePauseMsMin = 100
+const probePauseGrowth = 1.2
+/** An address that has never served may be for other machines only, so its pauses grow faster. */
+const unservedProbePauseGrowth = 8
+const probePauseMsMax = 60_000
+/** A far endpoint is probed again after this time, because its node may only have been busy, or may have moved. */
+const farProbePauseMs = 600_000
 
 const endpointPattern = /^(?:(wss?):\/\/)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})(\/[\x21-\x7e]*)?$/
 const loopback = /^(?:localhost|.+\.localhost|127\.\d+\.\d+\.\d+|\[::1\])$/i
@@ -24,6 +32,8 @@ export interface Endpoint {
   /** The node that was last reached at this address. */
   nodeId: string | null
   failures: number
+  /** The estimate of its round trip; undefined until a ping has been answered there. */
+  roundTripMs?: number
   /** A node has welcomed this client there. */
   hasServed: boolean
   /** Why the last dial failed, if no further one can succeed before a configuration changes. */
@@ -72,6 +82,12 @@ export function parseEndpoint(text: string, given = true, scheme?: 'ws' | 'wss')
     notBefore: 0,
     inUse: false
   }
+}
+
+function probePauseMs({ roundTripMs = 0, failures, hasServed }: Endpoint, belowMs: number): number {
+  if (roundTripMs >= belowMs) return farProbePauseMs
+  const growth = hasServed ? probePauseGrowth : unservedProbePauseGrowth
+  return Math.min(probePauseMsMax, probePauseMsMin * growth ** failures)
 }
 
 /** The addresses that a client may dial, and the choice of the next one. */
@@ -148,15 +164,17 @@ export class Endpoints {
   /**
    * Returns the endpoint to dial: the one with the fewest failures whose node has no connection yet, with ties broken
    * at random. If none may be dialled at `now`, returns the time when one may.
+   * @param belowMs - For a probe: the round trip that would make a node worth a connection.
    */
-  next(now: number, env: Pick<Env, 'random'>): Endpoint | number {
+  next(now: number, env: Pick<Env, 'random'>, belowMs?: number): Endpoint | number {
     let best: Endpoint | null = null
     let equals = 0
     let dueAt = Infinity
     for (const endpoint of this.#list) {
       if (endpoint.inUse || this.isNodeInUse(endpoint)) continue
-      if (endpoint.notBefore > now) {
-        dueAt = Math.min(dueAt, endpoint.notBefore)
+      const notBefore = endpoint.notBefore + (belowMs === undefined ? 0 : probePauseMs(endpoint, belowMs))
+      if (notBefore > now) {
+        dueAt = Math.min(dueAt, notBefore)
         continue
       }
       if (best === null || endpoint.failures < best.failures) {
