@@ -26,6 +26,8 @@ const silenceCheckMs = 500
  */
 const checksBeforePing = 2
 const checksBeforeClose = 6
+/** A pong is overdue if it takes this much longer than the shortest round trip of its connection. */
+const pongGraceMs = 250
 /** A process that stood still for as long as silence may last cannot know whether its connections remain. */
 const stoppedMsMax = checksBeforeClose * silenceCheckMs
 /** Frames of one turn are joined to messages of at most this size. */
@@ -44,6 +46,8 @@ export interface ResponseReceiver {
   receive(frame: Uint8Array, from: Connection): void
   /** No more responses arrive from this connection. */
   lost(from: Connection): void
+  /** Whether a call with a deadline waits for a response from this connection. */
+  waitsFor(from: Connection): boolean
 }
 
 export interface ConnectionParts {
@@ -109,6 +113,11 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     return this.welcome?.nodeId ?? ''
   }
 
+  /** No data has arrived for at least the time between two checks. */
+  get isQuiet(): boolean {
+    return this.#silentChecks > 0 && !this.#receivedSinceCheck
+  }
+
   /** See `Link.dnsProblem`. */
   get dnsProblem(): string | null | undefined {
     return this.#link.dnsProblem
@@ -117,6 +126,11 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   /** The cluster time in milliseconds at `now` of the Env's clock, extrapolated from the last welcome. */
   clusterTime(now: number): number {
     return this.welcome === null ? 0 : Math.max(0, Math.floor(this.welcome.clusterTime + now - this.welcomeAt))
+  }
+
+  /** The node sends nothing, although it should have answered a ping by now. */
+  isOverdue(now: number): boolean {
+    return this.isQuiet && now - this.roundTrip.sentAt > this.roundTrip.shortestMs + pongGraceMs
   }
 
   /** A node without a leader falls behind, so its distance is no reason to prefer it. */

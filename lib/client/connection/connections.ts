@@ -9,7 +9,8 @@
 // The client starts from the caller's endpoints and learns the other members from each welcome. A slow dial is hedged
 // by dialling the next endpoint in parallel, and a failed endpoint is retried with exponential backoff and jitter. If
 // the active node knows no leader for a while, it may be partitioned from the majority, so the client tries others.
-// They may be behind the address that it already uses (`redial-schedule.ts`).
+// They may be behind the address that it already uses (`redial-schedule.ts`). It also tries others if neither of its
+// nodes answers a ping.
 //
 // Invariant: the first welcome fixes the cluster id, and nodes of any other cluster are rejected. Sessions, revisions
 // and leases mean nothing in another cluster, even if it answers at the same address. The only exception is the client
@@ -256,6 +257,22 @@ export class Connections implements ConnectionOwner {
     // The next welcome would also lead back to the leader, but it can be a minute away.
     if (connection === this.#warm && now >= this.#returnAt && this.#isAgreedLeader(connection))
       this.welcomed(connection, false)
+    if (connection === this.#active && connection.isQuiet) this.#lookForThirdNode(connection, now)
+  }
+
+  /**
+   * If both nodes are lost together, nobody reports the next leader. So each check dials a further node until one
+   * answers. Both connections stay until then, because their nodes may only be slow.
+   */
+  #lookForThirdNode(active: Connection, now: number): void {
+    // Three members cannot elect a leader without two of them.
+    if (active.welcome!.members.length <= 3) return
+    if (active.isOverdue(now) && this.#warm?.isOverdue(now) !== false) this.#dialBest(now)
+    else if (this.#parts.requests.waitsFor(active)) {
+      // The regular pings would come up to a second later.
+      active.ping()
+      this.#warm?.ping()
+    }
   }
 
   /** There are two ready connections, and neither node knows a leader: both may be partitioned from the others. */
@@ -287,9 +304,9 @@ export class Connections implements ConnectionOwner {
     this.#endpoints.learn(welcome, connection.endpoint)
     if (first && !this.#admit(connection)) return
     const formerLeader = this.#leader
-    // The first welcome of a second node may be outdated, so it counts only if no leader is known.
-    if (connection === this.#active || (welcome.leader !== null && (!first || formerLeader === null)))
-      this.#leader = welcome.leader
+    // The first welcome of a second node may be outdated, so it counts only if the client has no better source.
+    const counts = !first || formerLeader === null || this.#active!.isOverdue(connection.welcomeAt)
+    if (connection === this.#active || (welcome.leader !== null && counts)) this.#leader = welcome.leader
     // The connection to the leader becomes the active one once it is ready.
     if (this.#warm?.nodeId === this.#leader) this.#swap()
     // A dial that began while the node was down hangs until its timeout, although a new leader is surely running.
@@ -368,13 +385,15 @@ export class Connections implements ConnectionOwner {
   }
 
   #isBetterStandby(connection: Connection, now: number): boolean {
-    return [this.#active!, this.#warm!].every(other => !other.isLocal && connection.isNearerThan(other, now))
+    const isWorse = (other: Connection): boolean => other.isOverdue(now) || connection.isNearerThan(other, now)
+    return !this.#warm!.isLocal && isWorse(this.#warm!) && isWorse(this.#active!)
   }
 
   #replaceWarm(connection: Connection): void {
     const former = this.#warm!
     this.#warm = connection
     former.close(notNeeded)
+    if (former.isOverdue(connection.welcomeAt)) this.#owner.lost()
   }
 
   /** The client has no node that serves. One in the process of a node reaches all members, and needs no balancer. */

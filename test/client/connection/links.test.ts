@@ -374,41 +374,47 @@ function refuseNext(node: ModelNode, kind: number, count: number): void {
   }
 }
 
-void t.test('a client stays with a leader that refuses writes, unless the second node doubts that it leads', async t => {
-  const rig = new ClientHarness(2)
-  const db = await rig.readyClient()
-  const follower = rig.node('n2')
-  refuseNext(rig.node('n1'), command, 7)
-  await rig.settled(db.put('k', 'v'))
-  t.equal(follower.kinds(command).length, 0)
-  follower.leaderBelief = null
-  follower.sendWelcome()
-  refuseNext(rig.node('n1'), command, 7)
-  await rig.settled(db.put('k', 'w'))
-  t.equal(follower.kinds(command).length, 1)
-  await rig.settled(db.close())
-})
-
-void t.test('a client leaves a leader that refuses reads, and returns after five seconds if it still leads', async t => {
-  for (const stillLeads of [true, false]) {
+void t.test(
+  'a client stays with a leader that refuses writes, unless the second node doubts that it leads',
+  async t => {
     const rig = new ClientHarness(2)
     const db = await rig.readyClient()
-    const leader = rig.node('n1')
-    refuseNext(leader, read, 3)
-    await rig.settled(db.get('k'))
-    if (!stillLeads) {
-      rig.node('n2').leaderBelief = 'n3'
-      rig.node('n2').sendWelcome()
-    }
-    rig.time.run(4_500)
+    const follower = rig.node('n2')
+    refuseNext(rig.node('n1'), command, 7)
     await rig.settled(db.put('k', 'v'))
-    t.equal(leader.kinds(command).length, 0)
-    rig.time.run(1_100)
+    t.equal(follower.kinds(command).length, 0)
+    follower.leaderBelief = null
+    follower.sendWelcome()
+    refuseNext(rig.node('n1'), command, 7)
     await rig.settled(db.put('k', 'w'))
-    t.equal(leader.kinds(command).length, stillLeads ? 1 : 0)
+    t.equal(follower.kinds(command).length, 1)
     await rig.settled(db.close())
   }
-})
+)
+
+void t.test(
+  'a client leaves a leader that refuses reads, and returns after five seconds if it still leads',
+  async t => {
+    for (const stillLeads of [true, false]) {
+      const rig = new ClientHarness(2)
+      const db = await rig.readyClient()
+      const leader = rig.node('n1')
+      refuseNext(leader, read, 3)
+      await rig.settled(db.get('k'))
+      if (!stillLeads) {
+        rig.node('n2').leaderBelief = 'n3'
+        rig.node('n2').sendWelcome()
+      }
+      rig.time.run(4_500)
+      await rig.settled(db.put('k', 'v'))
+      t.equal(leader.kinds(command).length, 0)
+      rig.time.run(1_100)
+      await rig.settled(db.put('k', 'w'))
+      t.equal(leader.kinds(command).length, stillLeads ? 1 : 0)
+      await rig.settled(db.close())
+    }
+  }
+)
 
 // Counted over all nodes, the first refusal of a sound node would send the client back to one without a leader.
 void t.test('refusals of one node do not make the client leave the next one', async t => {
