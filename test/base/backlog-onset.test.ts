@@ -23,3 +23,24 @@ t.test('a backlog whose turns are long keeps serving until it sheds', async t =>
   t.ok(backlog.isOverloaded)
   t.ok(longestGapMs <= 3 * turnMs, `no call was served for ${longestGapMs} ms`)
 })
+
+t.test('after single turns were wasted, a call with a quarter of its timeout left still gets its turn', async t => {
+  const timeoutMs = 1_000
+  let now = 0
+  const backlog = new Backlog({ now: () => now }, { width: 1, onEmpty: () => {} })
+  const joinAt = (time: number): BacklogPlace => {
+    now = time
+    return backlog.join({ timeoutMs, deadline: now + timeoutMs, admit: place => backlog.begin(place), shed() {} })
+  }
+  const [first, second, ...wasted] = [0, 0, 0, 60, 120, 180, 240].map(joinAt)
+  now = 400
+  backlog.leave(first!, 'served')
+  const [next] = [490, 790, 790, 790].map(joinAt)
+  backlog.leave(second!, 'served')
+  for (const place of wasted) {
+    now = place.waiter.deadline
+    backlog.leave(place, 'expired')
+  }
+  t.ok(backlog.isFailing)
+  t.equal(next!.beganAt, 1_240)
+})
