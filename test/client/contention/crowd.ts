@@ -8,6 +8,7 @@ import { type MessageDelays, type SimClient, SimClients } from '../../helpers/si
 export const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 export const never = new Promise<never>(() => {})
 export const isRefusal = ({ message }: StrettoError): boolean => message.includes('than can be served in time')
+export const plusOne = (value: string | null): string => String(Number(value ?? 0) + 1)
 
 export async function raise(tx: Transaction<string>, key: string): Promise<number> {
   const next = Number((await tx.get(key))?.value ?? 0) + 1

@@ -1,7 +1,7 @@
 // Transactions, updates and locks that compete for one key: in calm, in a rush, behind slow holders, and far apart.
 import type { Transaction } from '../../../../lib/client/client.ts'
 import { createCollection } from '../../../../lib/collection/collection.ts'
-import { never, raise } from '../../../client/contention/crowd.ts'
+import { never, plusOne, raise } from '../../../client/contention/crowd.ts'
 import { sumOf } from '../compare.ts'
 import { achieved, type Figures, incidents, labelled, type Scenario, type Scenarios } from '../scenario.ts'
 import { compete, type Disturbance } from '../testbed/competition.ts'
@@ -56,12 +56,13 @@ export const contention: Scenarios = {
   'rush-pipelined': async seed => {
     const [figures, unknownFates]: [Figures, number[]] = [{}, []]
     for (const roundTripMs of [40, 50, 60, 80]) {
-      const rush = await pipelinedRush(roundTripMs)(seed)
+      const rush = await pipelinedRush(roundTripMs, 'transact')(seed)
       Object.assign(figures, labelled(`at ${roundTripMs} ms`, rush))
       unknownFates.push(rush['unknown fates']!.value)
     }
     return { ...figures, 'all unknown fates': incidents(sumOf(unknownFates), 0) }
   },
+  'rush-of-updates': pipelinedRush(80, 'update'),
   'slow-spell': compete({
     clients: 'A',
     ms: 12_000,
@@ -121,7 +122,7 @@ export const contention: Scenarios = {
   'far-500-callers': far({ clients: 'b', ms: 7_000, calls: { update: { method: 'update', callers: 500 } } }),
   'far-500-callers-rate': onStore({ roundTripMs: farMs }, async testbed => {
     const db = await testbed.connect('b')
-    const update = () => db.update(hotKey, value => String(Number(value ?? 0) + 1))
+    const update = () => db.update(hotKey, plusOne)
     const load = await new Load(testbed).callers(500, update).stop(9_000)
     return { 'commits a second after 4 s': achieved(load.rate(4_000, 9_000)), ...load.failures }
   }),
@@ -172,12 +173,13 @@ function holder(fault: 'hangs' | 'freezes', runMs: number): Disturbance {
   }
 }
 
-/** One client offers about three times as many transactions as its pipelines can commit, and must shed the others. */
-function pipelinedRush(roundTripMs: number): Scenario {
+/** One client offers about three times as many calls as its pipelines can commit, and must shed the others. */
+function pipelinedRush(roundTripMs: number, method: 'transact' | 'update'): Scenario {
   const callsPerRoundTrip = 144
   return onStore({ nodes: 'A', roundTripMs }, async testbed => {
     const db = await testbed.connect('B')
-    const sell = (timeout: number) => db.transact(tx => raise(tx, hotKey), { timeout })
+    const sell = (timeout: number) =>
+      method === 'update' ? db.update(hotKey, plusOne, { timeout }) : db.transact(tx => raise(tx, hotKey), { timeout })
     await new Load(testbed).callers(256, () => sell(60_000)).stop(15 * roundTripMs)
     const load = await new Load(testbed).arrivals((1_000 * callsPerRoundTrip) / roundTripMs, 3_000, () => sell(1_000))
     return {
