@@ -11,6 +11,11 @@ export function causesOf(error: unknown): (Error & { readonly code?: unknown })[
   return causes
 }
 
+/** The disk may refuse to read only for a moment, so a read is repeated after this time. */
+export const readRetryMs = 1_000
+/** A sector that is lost for good must not keep a member from its cluster, which has the same state. */
+export const readAttemptsMax = 3
+
 /** Other read errors, for example of a process with too many open files, say nothing about the data. */
 export function isLostSector({ cause }: StrettoError): boolean {
   return isError(cause) && (cause as { readonly code?: unknown }).code === 'EIO'

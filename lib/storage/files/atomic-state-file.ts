@@ -4,6 +4,7 @@ import { dirname } from 'node:path'
 import { readU32, writeU32 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done, Env } from '../../base/env.ts'
+import { readAttemptsMax, readRetryMs } from '../../base/errors/error-causes.ts'
 import { StrettoError } from '../../base/errors/errors.ts'
 import { type FileSystem, realFileSystem } from '../../base/process/file-system.ts'
 import { realEnv } from '../../base/process/real-env.ts'
@@ -13,9 +14,6 @@ import { syncDirectory } from '../../base/process/sync-directory.ts'
 const headerBytes = 4
 /** What is checksummed and written in one turn: less than a millisecond. */
 const turnBytes = 1_048_576
-const readRetryMs = 1_000
-/** A sector that is lost for good must not keep a member from its cluster, which has the same state. */
-const readAttemptsMax = 3
 
 /** A file that holds one value. After a crash it has either the old value or the new one. */
 export class AtomicStateFile {
