@@ -6,7 +6,8 @@ import { clearTimeout, setTimeout } from 'node:timers'
 import { refuseInput } from '../../base/errors/errors.ts'
 import { hasResultRule } from '../define.ts'
 import type { EffectHandler, MachineDefinition } from '../definition.ts'
-import { type EffectSettings, MachineRelease } from '../run/release.ts'
+import { MachineRelease } from '../run/release.ts'
+import type { EffectSettings } from '../run/tasks/handler-call.ts'
 
 const patienceMs = 1_000
 

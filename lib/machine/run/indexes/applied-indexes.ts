@@ -1,11 +1,17 @@
 // Tells a node which indexes its applied state can serve, so that it can decide about readiness and leadership.
 import { StrettoError } from '../../../base/errors/errors.ts'
-import type { MachineIndexes, TableIndexDeclaration } from '../../../state/machine-indexes.ts'
-import type { MachineHost } from '../host.ts'
+import type { MachineIndexes, MemberIndexes, TableIndexDeclaration } from '../../../state/machine-indexes.ts'
 import type { AppliedRows, StoredRows } from '../rows/stored-rows.ts'
+import type { IndexedRelease } from './declared-indexes.ts'
 import { readStoredIndexes, readValidIndex, storedIndexesMax } from './stored-indexes.ts'
 
-export function appliedIndexes(host: MachineHost, applied: AppliedRows): MachineIndexes {
+interface IndexHost {
+  readonly release: IndexedRelease
+  nodeId: string
+  otherMembers: readonly MemberIndexes[]
+}
+
+export function appliedIndexes(host: IndexHost, applied: AppliedRows): MachineIndexes {
   const read = (describe: (rows: StoredRows) => string | null, ifUnreadable: string | null): string | null => {
     try {
       return applied.reading(() => describe(applied.rows), Number.POSITIVE_INFINITY)

@@ -1,8 +1,9 @@
 // The indexes that one release declares. Only such a release can read an index, or refuse a value for it.
+
 import { refuseInput } from '../../../base/errors/errors.ts'
 import type { MemberIndexes, TableIndexDeclaration } from '../../../state/machine-indexes.ts'
 import type { IndexDeclarers } from '../../administration.ts'
-import type { DeclaredState } from '../../definition.ts'
+import type { DeclaredState, MachineDefinition } from '../../definition.ts'
 import { IndexShape } from './index-shape.ts'
 import { storedIndexesMax } from './stored-indexes.ts'
 
@@ -10,6 +11,12 @@ export interface ReleaseIndex extends TableIndexDeclaration {
   /** The name of the index under `by`. */
   readonly member: string
   readonly shape: IndexShape
+}
+
+/** The part of a release that its indexes depend on. */
+export interface IndexedRelease {
+  readonly definition: MachineDefinition
+  readonly indexes: readonly ReleaseIndex[]
 }
 
 /** An application may start its node in each request, and a new array would be sent to all members each time. */

@@ -3,12 +3,18 @@
 import type { Cancel, Env } from '../../../base/env.ts'
 import { formatDuration } from '../../../base/text/duration-text.ts'
 import { checkSize } from '../../../protocol/kv/fields.ts'
-import type { EffectFailure } from '../../definition.ts'
+import type { EffectAttempt, EffectFailure } from '../../definition.ts'
 import { nestingMax, packValue, sizeLimits, unpackValue } from '../../values.ts'
 import type { FunctionMonitor } from '../function-monitor.ts'
-import type { EffectSettings } from '../release.ts'
 import { decodeRowKey } from '../rows/keys.ts'
 import { lastErrorOf, type Task } from './stored-tasks.ts'
+
+export interface EffectSettings {
+  readonly handler: (data: never, attempt: EffectAttempt) => unknown
+  readonly timeoutMs: number
+  readonly concurrency: number
+  readonly attemptsMax: number
+}
 
 export interface HandlerCall {
   readonly task: Task
