@@ -3,7 +3,9 @@
 // Each part ends with `#`, which sorts before every character inside a part. So a shorter string sorts before a longer
 // one, and the key of a tuple is a prefix of exactly the keys that continue it. Applications store these keys: the
 // format must never change.
+
 import { refuseInput } from '../../base/errors/errors.ts'
+import { encodeSortableDouble } from '../../base/sortable-double.ts'
 import { checkKeyLength, encodeText } from './encoding.ts'
 
 type Sortable = string | number | { getTime(): number }
@@ -53,11 +55,8 @@ function numberOfPart(value: Exclude<Sortable, string>): number {
   refuseInput('each part of a key must be a string, a number other than NaN, a valid date, or { descending: part }')
 }
 
-/** The bits of a double sort like its value once the sign is flipped, and for negative numbers all other bits too. */
 function numberText(number: number): string {
-  const bytes = new Uint8Array(8)
-  new DataView(bytes.buffer).setFloat64(0, -Math.abs(number))
-  return Array.from(bytes, byte => hex(number < 0 ? 0xff - byte : byte)).join('')
+  return Array.from(encodeSortableDouble(number), byte => hex(byte.charCodeAt(0))).join('')
 }
 
 function hex(byte: number): string {

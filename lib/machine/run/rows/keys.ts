@@ -15,6 +15,7 @@
 //
 // An application's key is a sequence of parts, each with a byte for its type. Unlike the result of `tupleKey`, it can
 // therefore be decoded, and the log need not hold it twice. The format must never change.
+import { decodeSortableDouble, encodeSortableDouble } from '../../../base/sortable-double.ts'
 import type { TaskKind } from '../../administration.ts'
 import type { RowKey } from '../../definition.ts'
 import { loneSurrogatePattern } from '../../values.ts'
@@ -36,7 +37,6 @@ export const keySpace = {
 const type = { single: '\x01', string: '\x02', number: '\x03', date: '\x04' } as const
 const keyBytesMax = 4_096
 export const numberPartBytes = 9
-const bits = Buffer.alloc(8)
 // oxlint-disable-next-line no-control-regex -- a zero byte ends a string
 const [needsEncoding, stringEnd] = [/[^\x01-\x7f]/, /\0(?!\xff)/g]
 
@@ -118,15 +118,7 @@ export function encodeKeyPart(part: unknown): string {
   if (typeof part === 'string') return `${type.string}${needsEncoding.test(part) ? escapedUtf8(part) : part}\0`
   const number = typeof part === 'number' ? part : timeOfDate(part)
   if (Number.isNaN(number)) throw new TypeError('a key must be a string, a number or a date, or an array of those')
-  // The bits of a double sort like its value once the sign is flipped, and for a negative number all other bits too.
-  bits.writeDoubleBE(-Math.abs(number))
-  if (number < 0) invertBits()
-  return (typeof part === 'number' ? type.number : type.date) + bitsText()
-}
-
-/** `fromCharCode` is several times as fast as `toString`, which leaves JavaScript. */
-function bitsText(): string {
-  return String.fromCharCode(bits[0]!, bits[1]!, bits[2]!, bits[3]!, bits[4]!, bits[5]!, bits[6]!, bits[7]!)
+  return (typeof part === 'number' ? type.number : type.date) + encodeSortableDouble(number)
 }
 
 /** Returns NaN for anything but a valid date. */
@@ -162,12 +154,5 @@ export function decodeRowKey(text: string): RowKey {
 }
 
 export function numberPartAt(text: string, at: number): number {
-  for (let offset = 0; offset < bits.length; offset++) bits[offset] = text.charCodeAt(at + 1 + offset)
-  if (bits[0]! >= 0x80) return -bits.readDoubleBE()
-  invertBits()
-  return bits.readDoubleBE()
-}
-
-function invertBits(): void {
-  for (let at = 0; at < bits.length; at++) bits[at]! ^= 0xff
+  return decodeSortableDouble(offset => text.charCodeAt(at + 1 + offset))
 }
