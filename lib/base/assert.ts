@@ -14,6 +14,11 @@ export function assertionError(invariant: string, values?: object): AssertionErr
   return new AssertionError(values === undefined ? invariant : `${invariant} (${formatProperties(values, depthMax)})`)
 }
 
+/** Returns the message of an `assertionError` without its values. */
+export function withoutAssertedValues(message: string): string {
+  return message.replace(/ \(\w+: .*\)$/, '')
+}
+
 /**
  * Throws `AssertionError` unless `condition` holds. In code that runs for every command, pass an object that already
  * exists as `values`, or throw an `assertionError`, so that a passing check allocates nothing.

@@ -1,5 +1,7 @@
 // Recognizes the errors with which an index refuses a write.
+
 import { StrettoError } from '../base/errors/errors.ts'
+import { withoutFate } from '../client/write/error-text.ts'
 
 export interface IndexRefusal {
   /** `oversized` concerns the entries of one record, and `tooManyEntries` those of the whole command. */
@@ -11,7 +13,7 @@ export interface IndexRefusal {
 /** Returns null for any other error. */
 export function indexRefusalOf(error: unknown): IndexRefusal | null {
   if (!(error instanceof StrettoError)) return null
-  const text = error.message.replace(/^not applied: /, '')
+  const text = withoutFate(error.message)
   if (error.reason === 'not-unique') return { kind: 'notUnique', text }
   if (error.reason === 'invalid-date') return { kind: 'invalidDate', text }
   if (error.reason === 'oversized-record') return { kind: 'oversized', text }

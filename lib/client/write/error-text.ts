@@ -30,6 +30,9 @@ export function commandErrorText(code: ErrorCode, failure: CommandFailure, comma
   return `not applied: ${reasonText(code, failure, command)}`
 }
 
+/** Returns such a text without the fate at its start. */
+export const withoutFate = (message: string): string => message.replace(/^not applied: /, '')
+
 function reasonText(code: ErrorCode, { revision, answer }: CommandFailure, command: MsgpackValue): string {
   const isOwn = !Array.isArray(command) && code !== 'TIMED_OUT'
   if (isOwn) return `the state machine returned ${code}`

@@ -1,11 +1,10 @@
 // Explains a write that an index has refused which the application does not declare. Such an index outlasts the release
 // that has added it, so nothing in the application's code leads to the cause.
+
 import { type ErrorDetails, StrettoError } from '../../base/errors/errors.ts'
+import { indexLabelPattern } from '../../base/errors/parsed-texts.ts'
 import type { ClientContext } from '../connection/requests.ts'
 import { binary, type Namespace, pooledBinary } from '../values/encoding.ts'
-
-/** Only the text of a refusal has the id, because released clients take all further parts of its answer for fields. */
-const refusingIndexPattern = /^.* index (\d+) \(/
 
 /** Returns a promise that rejects with the refusal, and with advice if there is any. Returns null for other errors. */
 export function explainIndexRefusal(
@@ -13,7 +12,7 @@ export function explainIndexRefusal(
   namespace: Namespace | null,
   refusal: StrettoError
 ): Promise<never> | null {
-  const id = refusal.reason && refusingIndexPattern.exec(refusal.message)?.[1]
+  const id = refusal.reason && indexLabelPattern.exec(refusal.message)?.[1]
   // Gateways and tools copy bytes for others, and are not expected to declare anything.
   const copiesBytes = namespace === null || namespace.codec === binary || namespace.codec === pooledBinary
   if (id === undefined || (copiesBytes && mayDeclareIndex === undefined)) return null

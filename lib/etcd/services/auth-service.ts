@@ -1,5 +1,7 @@
 // etcd's Auth service: the users and roles of the store.
+
 import { StrettoError } from '../../base/errors/errors.ts'
+import { authPhrases } from '../../base/errors/parsed-texts.ts'
 import type { AccessKind, Auth, CallOptions, PermissionInfo, PermissionKeys } from '../../client/client.ts'
 import { endOfPrefix } from '../../client/values/encoding.ts'
 import { type EtcdMethod, type EtcdMethods, unary } from '../endpoint.ts'
@@ -140,15 +142,15 @@ function roleNamed(name: string): string {
 }
 
 /** The reasons of the state machine, in etcd's words. Names have no spaces, so that none can contain such a string. */
-const reasons: readonly (readonly [RegExp, EtcdError])[] = [
-  [/ user '\S+' already exists$/, knownError('failedPrecondition', 'user name already exists')],
-  [/ user '\S+' does not exist$/, knownError('failedPrecondition', 'user name not found')],
-  [/ role '\S+' already exists$/, knownError('failedPrecondition', 'role name already exists')],
-  [/ role '\S+' does not exist$/, knownError('failedPrecondition', 'role name not found')],
-  [/ does not have the role /, knownError('failedPrecondition', 'role is not granted to the user')],
-  [/ has no permission for /, knownError('failedPrecondition', 'permission is not granted to the role')],
-  [/ no user has the role /, knownError('failedPrecondition', 'root user does not have root role')],
-  [/ cannot be changed$| is the last user /, knownError('invalidArgument', 'invalid auth management')]
+const reasons: readonly (readonly [pattern: string, error: EtcdError])[] = [
+  [` user '\\S+' ${authPhrases.exists}$`, knownError('failedPrecondition', 'user name already exists')],
+  [` user '\\S+' ${authPhrases.isMissing}$`, knownError('failedPrecondition', 'user name not found')],
+  [` role '\\S+' ${authPhrases.exists}$`, knownError('failedPrecondition', 'role name already exists')],
+  [` role '\\S+' ${authPhrases.isMissing}$`, knownError('failedPrecondition', 'role name not found')],
+  [` ${authPhrases.lacksRole} `, knownError('failedPrecondition', 'role is not granted to the user')],
+  [` ${authPhrases.lacksPermission} `, knownError('failedPrecondition', 'permission is not granted to the role')],
+  [` ${authPhrases.hasNoRoot} `, knownError('failedPrecondition', 'root user does not have root role')],
+  [` ${authPhrases.isFixed}$| ${authPhrases.isLastRoot} `, knownError('invalidArgument', 'invalid auth management')]
 ]
 
 async function explained(change: Promise<void>): Promise<void> {
@@ -156,7 +158,7 @@ async function explained(change: Promise<void>): Promise<void> {
     await change
   } catch (error) {
     const isRefused = error instanceof StrettoError && error.code === 'CONDITION_FAILED'
-    const known = isRefused ? reasons.find(([pattern]) => pattern.test(error.message)) : undefined
+    const known = isRefused ? reasons.find(([pattern]) => new RegExp(pattern).test(error.message)) : undefined
     throw known?.[1] ?? error
   }
 }

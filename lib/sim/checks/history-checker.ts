@@ -1,5 +1,7 @@
 // Checks reads of earlier revisions: the entries, and the refusals of compacted and future revisions.
+
 import type { StrettoError } from '../../base/errors/errors.ts'
+import { compactedPattern } from '../../base/errors/parsed-texts.ts'
 import { type FoundEntry, isSameEntry } from '../oracle/history.ts'
 import type { OracleStore } from '../oracle/store.ts'
 import { check } from '../oracle/violation.ts'
@@ -67,7 +69,7 @@ export class HistoryChecker {
     check(revision < compacted, 'IK1', () =>
       text(query, `fails as compacted, and only revisions below ${compacted} are`)
     )
-    const reported = Number(/nothing below (\d+) can be read/.exec(message)?.[1])
+    const reported = Number(compactedPattern.exec(message)?.[1])
     check(revision < reported && reported <= compacted, 'IK1', () =>
       text(query, `fails with '${message}', and revisions below ${compacted} are compacted`)
     )

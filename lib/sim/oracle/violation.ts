@@ -4,10 +4,13 @@
 export class Violation extends Error {
   override readonly name = 'Violation'
   readonly invariant: string
+  /** The message without the invariant. */
+  readonly finding: string
 
   constructor(invariant: string, message: string) {
     super(`${invariant}: ${message}`)
     this.invariant = invariant
+    this.finding = message
   }
 }
 

@@ -1,4 +1,5 @@
 // Shrinks a failing case: removes clients, nodes and faults, then simplifies the rest, while the case still fails.
+import { withoutAssertedValues } from '../../base/assert.ts'
 import { StrettoError } from '../../base/errors/errors.ts'
 import type { RunReport } from '../run.ts'
 import { type Case, runCase } from './case.ts'
@@ -255,5 +256,5 @@ class Shrinking {
 
 /** Returns a message without its stack, and without the values that an assertion appends. */
 function constantPart(message: string): string {
-  return message.split('\n', 1)[0]!.replace(/ \(\w+: .*\)$/, '')
+  return withoutAssertedValues(message.split('\n', 1)[0]!)
 }

@@ -7,9 +7,11 @@
 //   compares the revision of the receipt, which every other run changes.
 // - The history alone says what has been taken back (`receipt.ts`). A run learns of its own commits in the same way as
 //   of those of an earlier or a concurrent run, so a repeated run needs no saved state.
+
 import { hasCode, StrettoError } from '../../base/errors/errors.ts'
 import { type Client, cmp, op } from '../../client/client.ts'
 import type { Comparison } from '../../client/txn/comparisons.ts'
+import { withoutFate } from '../../client/write/error-text.ts'
 import { indexRefusalOf } from '../../import/index-refusal.ts'
 import type { Operation } from '../../queue/format/steps.ts'
 import { comparisonsOfBatch, operationsOfBatch } from './batch-operations.ts'
@@ -139,7 +141,7 @@ function comparesReceipt({ restored, subtracted, jobs }: UndoBatch): boolean {
 
 function refusalOf(error: unknown): ClusterRefusal | null {
   if (!(error instanceof StrettoError)) return null
-  const refusal = error.message.replace(/^not applied: /, '')
+  const refusal = withoutFate(error.message)
   const kind = indexRefusalOf(error)?.kind
   if (kind !== undefined && kind !== 'tooManyEntries') return { reason: 'index', refusal }
   if (error.code === 'QUOTA_EXCEEDED') return { reason: 'quota', refusal }

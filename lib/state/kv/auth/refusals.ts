@@ -157,3 +157,6 @@ function quoted(key: string): string {
   const text = JSON.stringify(Buffer.from(key, 'latin1').toString())
   return text.length <= shownCharactersMax ? text : `${text.slice(0, shownCharactersMax)}..."`
 }
+
+/** Returns the first key that a refusal quotes, or an empty string. */
+export const quotedKeyIn = (reason: string): string => /"((?:[^"\\]|\\.)*)"/.exec(reason)?.[1] ?? ''

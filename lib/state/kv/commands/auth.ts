@@ -1,6 +1,8 @@
 // The commands that change users, roles and tokens. A refused one changes nothing, and its answer holds the reason.
+
 import { isBytes } from '../../../base/bytes.ts'
 import type { ErrorCode } from '../../../base/errors/errors.ts'
+import { authPhrases } from '../../../base/errors/parsed-texts.ts'
 import { type AuthChange, type AuthCommand, access, type Permission, rootRole } from '../../../protocol/kv/auth.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { type AuthTable, sameKeys, type Token, type User, type UserRole } from '../auth/auth-table.ts'
@@ -34,7 +36,7 @@ function execute(table: AuthTable, change: AuthChange, context: AuthContext): vo
   switch (change.verb) {
     case 'userAdd': {
       const { name, password } = change
-      if (table.users.has(name)) throw refused(`user '${name}' already exists`)
+      if (table.users.has(name)) throw refused(`user '${name}' ${authPhrases.exists}`)
       const passwordId = password === null ? 0 : context.id
       return table.setUser({ name, id: context.id, password: copyOf(password), passwordId, roles: [] })
     }
@@ -59,12 +61,12 @@ function execute(table: AuthTable, change: AuthChange, context: AuthContext): vo
     case 'userRevokeRole': {
       const user = findUser(table, change.name)
       const { role } = change
-      if (!user.roles.includes(role)) throw refused(`user '${user.name}' does not have the role '${role}'`)
+      if (!user.roles.includes(role)) throw refused(`user '${user.name}' ${authPhrases.lacksRole} '${role}'`)
       if (role === rootRole) keepRoot(table, user)
       return table.setUser({ ...user, roles: user.roles.filter(each => each !== role) })
     }
     case 'roleAdd':
-      if (table.roles.has(change.name)) throw refused(`role '${change.name}' already exists`)
+      if (table.roles.has(change.name)) throw refused(`role '${change.name}' ${authPhrases.exists}`)
       return table.setRole({ name: change.name, permissions: [] })
     case 'roleDelete':
       return table.deleteRole(findChangeableRole(table, change.name).name)
@@ -77,12 +79,12 @@ function execute(table: AuthTable, change: AuthChange, context: AuthContext): vo
       const role = findChangeableRole(table, change.name)
       const permissions = without(role, change.permission)
       if (permissions.length === role.permissions.length)
-        throw refused(`role '${role.name}' has no permission for exactly these keys`)
+        throw refused(`role '${role.name}' ${authPhrases.lacksPermission} exactly these keys`)
       return table.setRole({ ...role, permissions })
     }
     case 'enable':
       if (![...table.users.values()].some(isRoot)) {
-        throw refused(`no user has the role '${rootRole}': add one and grant it the role first`)
+        throw refused(`${authPhrases.hasNoRoot} '${rootRole}': add one and grant it the role first`)
       }
       table.enabled = true
       return
@@ -122,18 +124,18 @@ function limitTokens(table: AuthTable, { name }: User): void {
 
 function findUser(table: AuthTable, name: string): User {
   const user = table.users.get(name)
-  if (user === undefined) throw refused(`user '${name}' does not exist`)
+  if (user === undefined) throw refused(`user '${name}' ${authPhrases.isMissing}`)
   return user
 }
 
 function findRole(table: AuthTable, name: string): UserRole {
   const role = table.roles.get(name)
-  if (role === undefined) throw refused(`role '${name}' does not exist`)
+  if (role === undefined) throw refused(`role '${name}' ${authPhrases.isMissing}`)
   return role
 }
 
 function findChangeableRole(table: AuthTable, name: string): UserRole {
-  if (name === rootRole) throw refused(`the role '${rootRole}' may do everything and cannot be changed`)
+  if (name === rootRole) throw refused(`the role '${rootRole}' may do everything and ${authPhrases.isFixed}`)
   return findRole(table, name)
 }
 
@@ -147,7 +149,7 @@ function findToken(table: AuthTable, name: string): Token {
 function keepRoot(table: AuthTable, user: User): void {
   if (!table.enabled || !isRoot(user)) return
   for (const other of table.users.values()) if (other !== user && isRoot(other)) return
-  throw refused(`'${user.name}' is the last user with the role '${rootRole}': grant it to another one first`)
+  throw refused(`'${user.name}' ${authPhrases.isLastRoot} with the role '${rootRole}': grant it to another one first`)
 }
 
 function isRoot({ roles }: User): boolean {

@@ -4,8 +4,10 @@
 // Writes may continue in the meantime. A past version does not change; a flush only moves it from memory to disk, in
 // one atomic step, and the lookup searches in that order. If compaction is faster, the version or its record is not
 // found: the caller detects that by checking the compaction revision afterwards.
+
 import type { EagerDone } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors/errors.ts'
+import { compactedText } from '../../../base/errors/parsed-texts.ts'
 import type { SharedTurn } from '../../../base/in-turns.ts'
 import { fieldsPerVersion, revisionOfHistory } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
@@ -322,7 +324,7 @@ function order(a: VersionQuery, b: VersionQuery): number {
 
 /** The compaction revision rises before the log is compacted. */
 function compactedError(compacted: number): StrettoError {
-  const text = `the requested revision has been compacted: nothing below ${compacted} can be read`
+  const text = `the requested revision ${compactedText(compacted)}`
   return new StrettoError('COMPACTED', text)
 }
 
