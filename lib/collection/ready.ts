@@ -3,12 +3,13 @@
 import { rejectUnknownOptions } from '../base/arguments.ts'
 import { hasCode, StrettoError } from '../base/errors/errors.ts'
 import { quote } from '../base/errors/message-text.ts'
+import { pause, type WaitLimits } from '../client/connection/local-wait.ts'
 import { type CallOptions, knownOptions } from '../client/options.ts'
 import { readIndexStatuses } from '../client/store-requests.ts'
 import type { IndexStatus } from '../protocol/kv/indexes/inspection.ts'
 import { declarationOf, retryAfterFailureMs } from './definition/declaration.ts'
 import type { ParsedIndex } from './definition/parse-indexes.ts'
-import { backoffMs, pause, type WaitLimits, waitFor } from './query/wait.ts'
+import { backoffMs, waitFor } from './query/wait.ts'
 import type { CollectionScope } from './scope/collection-scope.ts'
 
 export async function awaitIndexes(scope: CollectionScope, options: CallOptions = {}): Promise<void> {

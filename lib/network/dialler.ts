@@ -1,5 +1,6 @@
 // Dials one node and performs the handshake, trying each of its addresses in turn until it is stopped. The first
 // attempt is immediate; after that, a jittered backoff doubles from 10 ms to 1 s.
+import { doubledPauseMs } from '../base/backoff.ts'
 import type { Cancel } from '../base/env.ts'
 import type { MemberKey } from '../raft/types.ts'
 import { Handshake, type HandshakeHandler, type Identity } from './handshake.ts'
@@ -74,7 +75,7 @@ export class Dialler {
 
   dialLater(msMin = 0): void {
     if (this.#stopped || this.#attempt !== null || this.#waiting !== null) return
-    const longest = Math.min(backOffMsMax, backOffMsMin * 2 ** Math.min(this.#failures, 16))
+    const longest = doubledPauseMs(this.#failures, backOffMsMin, backOffMsMax)
     this.#failures++
     // A random half of the delay keeps nodes that lost each other at the same time from dialling at the same time.
     const wait = longest / 2 + this.#identity.env.random(Math.ceil(longest / 2) + 1)

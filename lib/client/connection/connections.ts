@@ -15,6 +15,7 @@
 // Invariant: the first welcome fixes the cluster id, and nodes of any other cluster are rejected. Sessions, revisions
 // and leases mean nothing in another cluster, even if it answers at the same address. The only exception is the client
 // in the process of a node, as long as it has had no answer (`embedded/follow-own-node.ts`).
+import { doubledPauseMs } from '../../base/backoff.ts'
 import type { Cancel } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors/errors.ts'
 import { Connection, type ConnectionOwner, type ConnectionParts } from './connection.ts'
@@ -430,7 +431,7 @@ export class Connections implements ConnectionOwner {
     endpoint.failures = wasSound ? 1 : endpoint.failures + 1
     // Its address may be for other machines only, such as those behind a load balancer.
     const isRare = endpoint.failures > failuresBeforeRare && !endpoint.hasServed && this.#leader !== null
-    const delay = Math.min(isRare ? rareMs : backOffMsMax, backOffMsMin * 2 ** (endpoint.failures - 1))
+    const delay = doubledPauseMs(endpoint.failures - 1, backOffMsMin, isRare ? rareMs : backOffMsMax)
     endpoint.notBefore = now + delay / 2 + this.#parts.env.random(Math.ceil(delay / 2))
     // Once a cluster has served this client, a refusal before the welcome is no reason to give up on the other nodes.
     // The exception is the node in this process, which refuses the client only after it has ended.

@@ -48,3 +48,14 @@ export class Delay extends LocalWait {
     this.wake()
   }
 }
+
+export interface WaitLimits {
+  /** In milliseconds of the Env's clock; Infinity for none. */
+  readonly deadline: number
+  readonly signal: AbortSignal | undefined
+}
+
+export function pause(context: ClientContext, { deadline, signal }: WaitLimits, ms: number): Promise<void> {
+  const wait = new LocalWait(context, deadline, { isRead: true })
+  return wait.begin(signal).finally(context.env.after(ms, () => wait.wake()))
+}

@@ -2,6 +2,7 @@
 //
 // An address is not a node. Behind a load balancer, a virtual IP address or a shared DNS name, each dial can reach
 // another node, and may be the only way to it. So while the client has no node that serves, it keeps dialling.
+import { doubledPauseMs } from '../../base/backoff.ts'
 import type { Env } from '../../base/env.ts'
 import type { Endpoint } from './endpoints.ts'
 
@@ -25,7 +26,7 @@ export class RedialSchedule {
       this.#rounds = 0
     } else if (this.dueAt === Infinity) this.dueAt = now + pauseMsMin
     if (now < this.dueAt) return []
-    const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** this.#rounds++)
+    const pauseMs = doubledPauseMs(this.#rounds++, pauseMsMin, pauseMsMax)
     this.dueAt = now + pauseMs - env.random(pauseMs / 2)
     return candidates.filter(({ hasServed }) => hasServed || this.#rounds > roundsOfServed)
   }

@@ -3,6 +3,7 @@
 // The time is limited, since the others may be busy for long. It grows with the failures of the worker in a row, so a
 // healthy worker soon retries its own job, and a broken one leaves the retries to the others for minutes. A success
 // shows that the worker has recovered, and ends the longer waits.
+import { doubledPauseMs } from '../../base/backoff.ts'
 import { attemptName, type Waiting } from '../format/queue-keys.ts'
 
 const patienceMsMin = 2000
@@ -43,7 +44,7 @@ export class LeftJobs {
    * this job, because it would fail at that again.
    */
   leaveAfterFailure(job: Waiting, now: number, mayRecover: boolean): void {
-    const patienceMs = Math.min(patienceMsMin * 2 ** this.#failuresInRow++, patienceMsMax)
+    const patienceMs = doubledPauseMs(this.#failuresInRow++, patienceMsMin, patienceMsMax)
     const from = Math.max(job.time, now)
     if (!mayRecover) this.leave(job, from + patienceMs)
     else this.leave(job, from + patienceMsMin, { until: from + patienceMs, successes: this.#successes })

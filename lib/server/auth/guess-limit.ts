@@ -1,6 +1,7 @@
 // Slows down the guessing of passwords and tokens: after some failures, attempts from one address run one at a time.
 //
 // A user is slowed down only in combination with an address, so that an attacker cannot lock others out.
+import { doubledPauseMs } from '../../base/backoff.ts'
 import type { Env } from '../../base/env.ts'
 
 const freeFailures = { pair: 3, address: 20 } as const
@@ -72,7 +73,7 @@ export class GuessLimit {
 }
 
 function pauseAfter({ failures }: Attempts, free: number): number {
-  return Math.min(pauseMsMax, pauseMs * 2 ** Math.min(10, failures - free))
+  return doubledPauseMs(failures - free, pauseMs, pauseMsMax)
 }
 
 function keysOf(user: string, address: string): readonly (readonly [key: string, free: number])[] {

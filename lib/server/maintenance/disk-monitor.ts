@@ -1,5 +1,6 @@
 // Monitors free disk space. The node throttles and refuses writes by its level, and after a full disk
 // restarts once space is free.
+import { doubledPauseMs } from '../../base/backoff.ts'
 import type { Cancel, Env } from '../../base/env.ts'
 import { errorText, systemErrorCode } from '../../base/errors/usage-error.ts'
 import type { FileSystemSpace } from '../../base/process/file-system-space.ts'
@@ -80,7 +81,7 @@ export class DiskMonitor {
     const now = env.now()
     this.#tries = now - this.#diskFullAt < stableRunMs ? this.#tries + 1 : 0
     this.#diskFullAt = now
-    this.#tryAt = now + Math.min(retryMsMin * 2 ** this.#tries, retryMsMax)
+    this.#tryAt = now + doubledPauseMs(this.#tries, retryMsMin, retryMsMax)
     const again = new Promise<void>(resolve => {
       this.#waiting = resolve
     })
