@@ -1,5 +1,4 @@
 // `ready`: declares the indexes of a collection, and waits for their builds. Each request serves all of the indexes.
-
 import { rejectUnknownOptions } from '../base/arguments.ts'
 import { hasCode, StrettoError } from '../base/errors/errors.ts'
 import { quote } from '../base/errors/message-text.ts'

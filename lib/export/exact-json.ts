@@ -1,5 +1,4 @@
 // Reads and writes JSON without rounding a number unnoticed, as JSON.parse does with a 64-bit id.
-
 import { quotedLengthMax, shorten } from '../base/errors/message-text.ts'
 import { parseJson } from '../base/text/json.ts'
 

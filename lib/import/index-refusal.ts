@@ -1,5 +1,4 @@
 // Recognizes the errors with which an index refuses a write.
-
 import { StrettoError } from '../base/errors/errors.ts'
 import { withoutFate } from '../client/write/error-text.ts'
 

@@ -1,7 +1,6 @@
 // Checks the indexes that a table declares, and gives their fields the one spelling in which they are stored.
 //
 // A stored field is its path, after `-` if it descends, and before `~` if it ignores case.
-
 import { rejectUnknownOptions } from '../base/arguments.ts'
 import { refuseInput } from '../base/errors/errors.ts'
 import { quote } from '../base/errors/message-text.ts'

@@ -1,5 +1,4 @@
 // Executes the records of a log on a key-value state, as a node does.
-
 import { UsageError } from '../base/errors/usage-error.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import type { LogId } from '../raft/types.ts'

@@ -1,5 +1,4 @@
 // The public interface of one group of a queue, with which an operator looks at its backlog and changes it.
-
 import { rejectUnknownOptions } from '../base/arguments.ts'
 import { refuseInput } from '../base/errors/errors.ts'
 import { checkArgumentsOf } from '../client/mistakes/ignored-arguments.ts'

@@ -1,5 +1,4 @@
 // Reads the entries that a continuous backup has at one moment, without creating a cluster from it.
-
 import { UsageError } from '../../base/errors/usage-error.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { restoreState, stateIn } from '../../offline/state-directory.ts'

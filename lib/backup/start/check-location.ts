@@ -9,7 +9,6 @@
 //   stops the deploy. The node could not serve without the bucket anyway.
 // - Any other node goes on, because its cluster may need it as a voter during an outage. Its probes keep it from
 //   becoming ready.
-
 import { UsageError } from '../../base/errors/usage-error.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import type { LocationGuard } from '../access/location-guard.ts'

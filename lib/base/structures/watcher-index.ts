@@ -1,5 +1,4 @@
 // Finds the watches of a key: by the key itself, by each watched prefix of it, and among all other ranges.
-
 import { endOfTextPrefix } from '../bytes.ts'
 import { IntervalTree, type KeyInterval } from './interval-tree.ts'
 

@@ -1,5 +1,4 @@
 // Parses and formats durations: `150ms`, `5s`, `2m`, `1.5h`.
-
 import { UsageError } from '../errors/usage-error.ts'
 import { durationMsMax, durationUnitsText, millisecondsOf } from './duration.ts'
 

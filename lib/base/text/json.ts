@@ -102,3 +102,12 @@ function isName(text: string, end: number): boolean {
   while (' \t\r\n'.includes(text[at] ?? ':')) at++
   return text[at] === ':'
 }
+
+export function isValidJson(text: string): boolean {
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,7 +1,6 @@
 // `db.auth`: users, roles, permissions and tokens of the cluster.
 //
 // A node hashes passwords and creates tokens: only their hashes are in the log and in backups.
-
 import { checkChoice, type Duration, rejectUnknownOptions } from '../../base/arguments.ts'
 import { equalBytes, isBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors/errors.ts'

@@ -1,5 +1,4 @@
 // `db.cluster` of a key-value client: membership, and compaction of the store's history.
-
 import { parseCount, rejectUnknownOptions } from '../../base/arguments.ts'
 import type { KvSessionClient } from '../kv-session-client.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'

@@ -3,7 +3,6 @@
 // A client describes itself in the name of its key. It cannot use the value, which belongs to the caller in an
 // election. The description does not affect the order, because clients of all releases compare only the
 // beginning of the names.
-
 import { checkChoice } from '../../base/arguments.ts'
 import { quote } from '../../base/errors/message-text.ts'
 import type { RangeOptions } from '../options.ts'

@@ -1,5 +1,4 @@
 // The handle of a held lock, semaphore permit or leadership, which a lease guards.
-
 import type { Duration } from '../../base/arguments.ts'
 import { parseMs, rejectUnknownOptions } from '../../base/arguments.ts'
 import { ownCopy } from '../../base/bytes.ts'

@@ -1,5 +1,4 @@
 // `db.quotas`: limits for the bytes and the number of the keys below a prefix.
-
 import { parseCount, rejectUnknownOptions } from '../../base/arguments.ts'
 import { refuseInput } from '../../base/errors/errors.ts'
 import { quotaQueryOp, readQuotaState } from '../../protocol/kv/quotas.ts'

@@ -1,5 +1,4 @@
 // `history`: the earlier changes of a key, as far as the nodes keep them.
-
 import { rejectUnknownOptions } from '../../base/arguments.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors/errors.ts'

@@ -1,5 +1,4 @@
 // Lists the keys below a prefix like the files of a directory, without reading what is in the subfolders.
-
 import type { GetOptions } from '../options.ts'
 import type { Entry } from '../results.ts'
 import type { Store } from '../store.ts'

@@ -1,5 +1,4 @@
 // Builds the commands that change an integer: increment, minimum and maximum.
-
 import { checkNumber, type Duration } from '../../base/arguments.ts'
 import type { NumberCommand, TxnCommand } from '../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'

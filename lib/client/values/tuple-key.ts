@@ -3,7 +3,6 @@
 // Each part ends with `#`, which sorts before every character inside a part. So a shorter string sorts before a longer
 // one, and the key of a tuple is a prefix of exactly the keys that continue it. Applications store these keys: the
 // format must never change.
-
 import { refuseInput } from '../../base/errors/errors.ts'
 import { encodeSortableDouble } from '../../base/sortable-double.ts'
 import { checkKeyLength, encodeText } from './encoding.ts'

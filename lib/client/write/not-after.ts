@@ -1,5 +1,4 @@
 // The option `notAfter` of a call that writes only after reads, waits or other attempts.
-
 import { parseMs } from '../../base/arguments.ts'
 import type { Env } from '../../base/env.ts'
 import { timeoutError } from '../connection/retry-policy.ts'

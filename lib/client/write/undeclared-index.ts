@@ -1,6 +1,5 @@
 // Explains a write that an index has refused which the application does not declare. Such an index outlasts the release
 // that has added it, so nothing in the application's code leads to the cause.
-
 import { type ErrorDetails, StrettoError } from '../../base/errors/errors.ts'
 import { indexLabelPattern } from '../../base/errors/parsed-texts.ts'
 import type { ClientContext } from '../connection/requests.ts'

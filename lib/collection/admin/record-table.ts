@@ -1,5 +1,6 @@
 // Lays out JSON records as a table, with their fields as columns.
 import { shorten } from '../../base/errors/message-text.ts'
+import { isValidJson } from '../../base/text/json.ts'
 import { decodeText, shownKey } from '../../client/values/encoding.ts'
 import type { IndexField } from '../../protocol/kv/indexes/definition.ts'
 
@@ -30,7 +31,7 @@ export function recordTable(values: readonly Uint8Array[], fields: readonly Inde
 function membersOf(value: Uint8Array): Map<string, string> {
   const text = shownKey(value)
   if (typeof text !== 'string') return new Map([[wholeValue, `(${value.length} bytes)`]])
-  if (!/^\s*\{/.test(text) || !isJson(text)) return new Map([[wholeValue, shorten(text, cellLengthMax)]])
+  if (!/^\s*\{/.test(text) || !isValidJson(text)) return new Map([[wholeValue, shorten(text, cellLengthMax)]])
   return new Map(Array.from(memberTexts(text), ([name, json]) => [name, shorten(cellText(json), cellLengthMax)]))
 }
 
@@ -57,14 +58,5 @@ function* memberTexts(text: string): Generator<readonly [name: string, json: str
 function cellText(json: string): string {
   if (!json.startsWith('"')) return json.replaceAll(/[\r\n]\s*/g, '')
   const text = JSON.parse(json) as string
-  return /^["\s]|\s$|^$/.test(text) || isJson(text) ? json : text
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text)
-    return true
-  } catch {
-    return false
-  }
+  return /^["\s]|\s$|^$/.test(text) || isValidJson(text) ? json : text
 }

@@ -1,6 +1,5 @@
 // Describes the dependants of a record for `deleteWith`. Its values may come from the body of a request, so it refuses
 // everything that could select the records of another parent.
-
 import { checkFunction, rejectUnknownOptions } from '../../base/arguments.ts'
 import { refuseInput } from '../../base/errors/errors.ts'
 import type { Entry } from '../../client/results.ts'

@@ -1,5 +1,4 @@
 // etcd's Auth service: the users and roles of the store.
-
 import { StrettoError } from '../../base/errors/errors.ts'
 import { authPhrases } from '../../base/errors/parsed-texts.ts'
 import type { AccessKind, Auth, CallOptions, PermissionInfo, PermissionKeys } from '../../client/client.ts'

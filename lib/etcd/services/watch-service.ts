@@ -1,6 +1,6 @@
 // etcd's Watch service: many watches on one stream.
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { encodeBound } from '../../client/values/encoding.ts'
 import type { Watch } from '../../client/watch/watch.ts'
@@ -250,12 +250,13 @@ class WatchStreams {
     try {
       await this.#forward(entry).catch((error: unknown) => {
         const beginsAtCompaction = startRevision === this.#node.status().requestedCompaction
-        if (!isCompacted(error) || !beginsAtCompaction || entry.level >= startRevision) throw error
+        if (!hasCode(error, 'COMPACTED') || !beginsAtCompaction || entry.level >= startRevision) throw error
         return this.#forwardFromCompacted(entry)
       })
     } catch (error) {
       this.#failIfLost(error)
-      if (isCompacted(error)) Object.assign(end, { compactRevision: firstWatchableRevision(this.#node.status()) })
+      if (hasCode(error, 'COMPACTED'))
+        Object.assign(end, { compactRevision: firstWatchableRevision(this.#node.status()) })
       else Object.assign(end, { cancelReason: toEtcdError(error).message })
     }
     this.#end(entry)
@@ -397,10 +398,6 @@ function boundsOf(keys: EtcdKeyRange): Exclude<EtcdKeyRange, { readonly key: Uin
 
 function refusal(text: string): EtcdError {
   return new EtcdError('invalidArgument', `mvcc: ${text}`)
-}
-
-function isCompacted(error: unknown): boolean {
-  return error instanceof StrettoError && error.code === 'COMPACTED'
 }
 
 /** Events in responses of about `gatheredBytesMax`. */

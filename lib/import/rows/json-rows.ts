@@ -1,5 +1,6 @@
 // Reads the rows of a table from JSON lines or from a JSON array.
 import { errorText } from '../../base/errors/usage-error.ts'
+import { isValidJson } from '../../base/text/json.ts'
 import { isFieldMap, parseWithWrittenNumbers } from '../../export/exact-json.ts'
 import { unwrapExtendedJson } from '../cells/extended-json.ts'
 import { jsonSplitterFor } from '../json-lines.ts'
@@ -80,20 +81,13 @@ export class JsonRows implements TextParser<ParsedRow | BadRow> {
 /** Returns the names of the fields in the complete rows of this text. @throws SyntaxError */
 export function columnsOfJson(beginning: string, isWhole: boolean): string[] {
   const rows = jsonSplitterFor(beginning).parse(beginning, isWhole)
-  const objects = rows.filter(json => /^\s*\{/.test(json) && isValid(json))
+  const objects = rows.filter(json => /^\s*\{/.test(json) && isValidJson(json))
   return [...new Set(objects.flatMap(json => Object.keys(JSON.parse(json) as object)))]
 }
 
 function causeOf(json: string): string | null {
   if (json === '{') return 'it has only the start of an object: write each object in one line, as jq -c does'
-  return !isValid(json) && isValid(json.replaceAll('\\\\', '\\')) ? `it is not JSON, because ${copyAdvice}` : null
-}
-
-function isValid(json: string): boolean {
-  try {
-    JSON.parse(json)
-    return true
-  } catch {
-    return false
-  }
+  return !isValidJson(json) && isValidJson(json.replaceAll('\\\\', '\\'))
+    ? `it is not JSON, because ${copyAdvice}`
+    : null
 }

@@ -1,5 +1,4 @@
 // Computes the writes that move a job to its next state. `job-table.ts` and `staged-jobs.ts` commit them.
-
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
 import { encodeText } from '../../client/values/encoding.ts'

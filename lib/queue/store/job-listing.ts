@@ -1,5 +1,4 @@
 // Reads the jobs of a queue or of one group by their state: pages, counts, and the age of the oldest one.
-
 import { parseCount, rejectUnknownOptions } from '../../base/arguments.ts'
 import { refuseInput } from '../../base/errors/errors.ts'
 import { type CallOptions, knownOptions } from '../../client/options.ts'

@@ -13,7 +13,6 @@
 //   revision and deletes it. So at most one of them is applied for a claim, and all can be repeated safely.
 // - A worker can claim only while it is registered (`registration.ts`), and no name is registered twice. So once a
 //   registration is gone, no further claim can appear under its name, and any worker may release the existing ones.
-
 import { parseMs } from '../../base/arguments.ts'
 import type { Env } from '../../base/env.ts'
 import { hasCode, StrettoError } from '../../base/errors/errors.ts'

@@ -1,5 +1,4 @@
 // One attempt at a job: calls the handler, and then completes or releases the claim.
-
 import { checkFunction, type Duration, parseMs, rejectUnknownOptions } from '../../base/arguments.ts'
 import { hasCode, refuseInput, StrettoError } from '../../base/errors/errors.ts'
 import { textOfThrown } from '../../base/errors/message-text.ts'

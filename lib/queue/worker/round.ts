@@ -3,7 +3,6 @@
 // A ticket shows only the highest priority that a job of its group may have, and the group may be unable to start any.
 // So when the choice would give a slot to a ticket, the worker reads that group and repeats the choice with its real
 // jobs. A round is a value, and the functions here only say what has to be read and written.
-
 import { cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
 import { decodeText } from '../../client/values/encoding.ts'

@@ -1,6 +1,5 @@
 // The state machines of all nodes execute the same entries in the same order with the same results, and each call at
 // most once.
-
 import { readU64 } from '../../base/bytes.ts'
 import { partitionPoint } from '../../base/structures/binary-search.ts'
 import { commandOffset } from '../../protocol/record.ts'

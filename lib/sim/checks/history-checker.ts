@@ -1,5 +1,4 @@
 // Checks reads of earlier revisions: the entries, and the refusals of compacted and future revisions.
-
 import type { StrettoError } from '../../base/errors/errors.ts'
 import { compactedPattern } from '../../base/errors/parsed-texts.ts'
 import { type FoundEntry, isSameEntry } from '../oracle/history.ts'

@@ -1,5 +1,5 @@
 // A case: one run of the key-value workload as JSON data, validated when it is read.
-import { StrettoError } from '../../base/errors/errors.ts'
+import { refuseInput } from '../../base/errors/errors.ts'
 import { parseJson } from '../../base/text/json.ts'
 import { type FaultEvent, faultClasses, faultNames, isFaultClass } from '../faults/schedule.ts'
 import { type LimitsMode, limitsModes } from '../node/small-limits.ts'
@@ -94,7 +94,7 @@ export function readCase(text: string): Case {
   try {
     value = parseJson(text)
   } catch (error) {
-    return refuse(`this is no JSON: ${(error as Error).message}`)
+    return refuseInput(`this is no JSON: ${(error as Error).message}`)
   }
   return caseFrom(value)
 }
@@ -104,10 +104,10 @@ export function caseFrom(value: unknown): Case {
   const found = fieldsOf(value, 'a case', knownFields)
   const nodes = integer(found['nodes'], 'nodes', 1, caseLimits.nodesMax)
   const { depth = 'deep', limits, schedule, workload, invariant, note } = found
-  if (depth !== 'shallow' && depth !== 'deep') refuse(`depth is ${shown(depth)}, and must be "shallow" or "deep"`)
-  if (!Array.isArray(schedule)) refuse(`schedule is ${shown(schedule)}, and must be a list of faults`)
+  if (depth !== 'shallow' && depth !== 'deep') refuseInput(`depth is ${shown(depth)}, and must be "shallow" or "deep"`)
+  if (!Array.isArray(schedule)) refuseInput(`schedule is ${shown(schedule)}, and must be a list of faults`)
   if (schedule.length > caseLimits.eventsMax)
-    refuse(`schedule has ${schedule.length} faults, and may have ${caseLimits.eventsMax}`)
+    refuseInput(`schedule has ${schedule.length} faults, and may have ${caseLimits.eventsMax}`)
   return {
     seed: integer(found['seed'], 'seed', 0, Number.MAX_SAFE_INTEGER),
     nodes,
@@ -123,13 +123,13 @@ export function caseFrom(value: unknown): Case {
 
 function limitsFrom(value: unknown): LimitsMode {
   const known = limitsModes.find(mode => mode === value)
-  return known ?? refuse(`limits is ${shown(value)}, and must be "production" or "small"`)
+  return known ?? refuseInput(`limits is ${shown(value)}, and must be "production" or "small"`)
 }
 
 function eventFrom(value: unknown, name: string, nodes: number): FaultEvent {
   const { kind, node, at, ms, amount } = fieldsOf(value, name, eventFields)
   if (typeof kind !== 'string' || !isFaultClass(kind))
-    return refuse(`${name}.kind is ${shown(kind)}, and must be one of ${faultNames.join(', ')}`)
+    return refuseInput(`${name}.kind is ${shown(kind)}, and must be one of ${faultNames.join(', ')}`)
   const { msMax, amountMin, amountMax } = faultClasses[kind]
   return {
     at: number(at, `${name}.at`, 0, caseLimits.durationMsMax),
@@ -150,12 +150,14 @@ function shapeFrom(value: unknown): KvWorkloadOptions {
 }
 
 function kindsFrom(value: unknown): readonly CallKind[] {
-  if (!Array.isArray(value)) return refuse(`workload.kinds is ${shown(value)}, and must be a list of kinds of calls`)
+  if (!Array.isArray(value))
+    return refuseInput(`workload.kinds is ${shown(value)}, and must be a list of kinds of calls`)
   const kinds = value.map((kind, at) => {
     const known = callKinds.find(each => each === kind)
-    return known ?? refuse(`workload.kinds[${at}] is ${shown(kind)}, and must be one of ${callKinds.join(', ')}`)
+    return known ?? refuseInput(`workload.kinds[${at}] is ${shown(kind)}, and must be one of ${callKinds.join(', ')}`)
   })
-  if (!writesAnything(kinds)) refuse(`workload.kinds writes nothing: it must hold one of ${[...writing].join(', ')}`)
+  if (!writesAnything(kinds))
+    refuseInput(`workload.kinds writes nothing: it must hold one of ${[...writing].join(', ')}`)
   return kinds
 }
 
@@ -170,29 +172,26 @@ function fieldsOf<Name extends string>(
   known: readonly Name[]
 ): Partial<Record<Name, unknown>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    return refuse(`${name} is ${shown(value)}, and must be an object`)
+    return refuseInput(`${name} is ${shown(value)}, and must be an object`)
   const unknown = Object.keys(value).find(field => !known.some(each => each === field))
-  if (unknown !== undefined) refuse(`${name} has an unknown field ${shown(unknown)}: known are ${known.join(', ')}`)
+  if (unknown !== undefined)
+    refuseInput(`${name} has an unknown field ${shown(unknown)}: known are ${known.join(', ')}`)
   return value
 }
 
 function integer(value: unknown, name: string, min: number, max: number, more = ''): number {
   if (Number.isSafeInteger(value)) return number(value, name, min, max, more)
-  return refuse(`${name} is ${shown(value)}, and must be a whole number from ${min} to ${max}${more}`)
+  return refuseInput(`${name} is ${shown(value)}, and must be a whole number from ${min} to ${max}${more}`)
 }
 
 function number(value: unknown, name: string, min: number, max: number, more = ''): number {
   if (typeof value === 'number' && value >= min && value <= max) return value
-  return refuse(`${name} is ${shown(value)}, and must be a number from ${min} to ${max}${more}`)
+  return refuseInput(`${name} is ${shown(value)}, and must be a number from ${min} to ${max}${more}`)
 }
 
 function words(value: unknown, name: string): string {
   if (typeof value === 'string' && value !== '') return value
-  return refuse(`${name} is ${shown(value)}, and must be a string`)
-}
-
-function refuse(text: string): never {
-  throw new StrettoError('BAD_REQUEST', text)
+  return refuseInput(`${name} is ${shown(value)}, and must be a string`)
 }
 
 function shown(value: unknown): string {

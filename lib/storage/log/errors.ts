@@ -1,5 +1,4 @@
 // Errors from opening a data directory and from failed writes, each as one line that the server can print.
-
 import type { Done, Env } from '../../base/env.ts'
 import { isDiskFull } from '../../base/errors/error-causes.ts'
 import { isError, StrettoError } from '../../base/errors/errors.ts'

@@ -7,7 +7,6 @@
 //   compares the revision of the receipt, which every other run changes.
 // - The history alone says what has been taken back (`receipt.ts`). A run learns of its own commits in the same way as
 //   of those of an earlier or a concurrent run, so a repeated run needs no saved state.
-
 import { hasCode, StrettoError } from '../../base/errors/errors.ts'
 import { type Client, cmp, op } from '../../client/client.ts'
 import type { Comparison } from '../../client/txn/comparisons.ts'

@@ -1,5 +1,4 @@
 // The indexes that one release declares. Only such a release can read an index, or refuse a value for it.
-
 import { refuseInput } from '../../../base/errors/errors.ts'
 import type { MemberIndexes, TableIndexDeclaration } from '../../../state/machine-indexes.ts'
 import type { IndexDeclarers } from '../../administration.ts'

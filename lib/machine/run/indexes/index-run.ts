@@ -3,7 +3,6 @@
 // The rule: an index answers as a sorted scan of its table would, or the whole call fails with `index-building`, even
 // if the function catches that error. `#ready` decides which. Every write moves the entries of all stored indexes of
 // its table. Uniqueness is not stored: it is a rule of the running release, which is checked at the end of the run.
-
 import { parseCount, rejectUnknownOptions } from '../../../base/arguments.ts'
 import { type ErrorDetails, refuseInput, StrettoError } from '../../../base/errors/errors.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'

@@ -2,7 +2,6 @@
 //
 // A definition is the name of the table and the stored fields, such as `users tenant email~`. It identifies the index,
 // so renaming an index or making it unique builds nothing. A position is one part for each field, and the row's key.
-
 import { rejectUnknownOptions } from '../../../base/arguments.ts'
 import { isBytes } from '../../../base/bytes.ts'
 import { refuseInput } from '../../../base/errors/errors.ts'

@@ -5,7 +5,6 @@
 //
 // An answer is kept only while it has viewers, and a change of a row that it has read invalidates all of them. A kept
 // answer is therefore always that of the current revision. It reaches a viewer only through a new run of the check.
-
 import type { WatcherIndex } from '../../../base/structures/watcher-index.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { MachineFunction } from '../../definition.ts'

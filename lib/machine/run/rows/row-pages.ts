@@ -2,7 +2,6 @@
 //
 // A cursor is the base64url of a checksum and of the position of the last row. So it survives JSON, the deletion of
 // that row and a rebuild of its index. It can only narrow the selection with which it is passed.
-
 import { parseCount } from '../../../base/arguments.ts'
 import { crc32 } from '../../../base/checksum/crc32.ts'
 import { refuseInput } from '../../../base/errors/errors.ts'

@@ -1,5 +1,4 @@
 // One call of the handler of an effect. It ends once: with a value, an error or its timeout.
-
 import type { Cancel, Env } from '../../../base/env.ts'
 import { formatDuration } from '../../../base/text/duration-text.ts'
 import { checkSize } from '../../../protocol/kv/fields.ts'

@@ -1,5 +1,4 @@
 // The commands that change users, roles and tokens. A refused one changes nothing, and its answer holds the reason.
-
 import { isBytes } from '../../../base/bytes.ts'
 import type { ErrorCode } from '../../../base/errors/errors.ts'
 import { authPhrases } from '../../../base/errors/parsed-texts.ts'

@@ -4,7 +4,6 @@
 // Before the log is compacted, the values that the history still needs are copied from it into the history rows. Then,
 // in two steps, the next flush makes the new compaction revision durable, and the rows below it are deleted. Nothing
 // waits for this, and an interrupted compaction is repeated after a restart.
-
 import type { Done, EagerDone, Env } from '../../../base/env.ts'
 import { isCorruption, isDataLoss } from '../../../base/errors/error-causes.ts'
 import { asStrettoError } from '../../../base/errors/errors.ts'

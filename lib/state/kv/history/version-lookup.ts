@@ -4,7 +4,6 @@
 // Writes may continue in the meantime. A past version does not change; a flush only moves it from memory to disk, in
 // one atomic step, and the lookup searches in that order. If compaction is faster, the version or its record is not
 // found: the caller detects that by checking the compaction revision afterwards.
-
 import type { EagerDone } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors/errors.ts'
 import { compactedText } from '../../../base/errors/parsed-texts.ts'

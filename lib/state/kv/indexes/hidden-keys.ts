@@ -6,7 +6,6 @@
 //   o  oversized     key of the record without its namespace. This record has no entries. The value is empty
 //   u  unique term   term. It lets a write check uniqueness with one lookup. The value is empty if one record has the
 //                    term, and otherwise the number of records as decimal text
-
 import { endOfTextPrefix } from '../../../base/bytes.ts'
 import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 
