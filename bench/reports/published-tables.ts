@@ -1,6 +1,6 @@
 // The tables of the performance page. Their rounds are fixed here, so that nobody measures until a result looks good.
 // Each number is even, so all systems go first equally often. With six, a lone caller runs twice in each instance.
-// No run sets a duration, so turns and warm-up are those that docs/internals/benchmarks.md describes.
+// Turns and warm-up are those that docs/internals/benchmarks.md describes.
 import { costMetric, type Metric } from '../runner/metric.ts'
 import { transferCpuTime } from '../workloads/transfer/transfer.ts'
 
@@ -19,6 +19,8 @@ export interface PublishedTable {
 }
 
 const sixRounds = '--rounds 6'
+/** In a shorter turn, each caller would make only a few calls. */
+const farApart = `--connections 16 --delay 75ms --duration 6s --peer etcd ${sixRounds}`
 const tunedGlibc = { MALLOC_MMAP_THRESHOLD_: '4194304', MALLOC_TRIM_THRESHOLD_: '33554432' }
 
 const oneRun = (options: string): PublishedTable => ({ runs: [{ options }] })
@@ -33,9 +35,10 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
   distance: {
     runs: [
       {
-        options: `put --in-flight 2000 --connections 16 --delay 75ms --peer etcd ${sixRounds}`,
+        options: `put --in-flight 2000 ${farApart}`,
         label: 'round trips of 150 ms'
-      }
+      },
+      { options: `get --in-flight 64 ${farApart}`, label: 'round trips of 150 ms' }
     ]
   },
   ycsb: oneRun(`ycsb-a,ycsb-c,ycsb-e --in-flight 64 --connections 16 --peer etcd ${sixRounds}`),
