@@ -1,12 +1,13 @@
 // Reads and checks a backup file: its encryption, its header, its completeness, and the snapshot in it.
+
 import { createHash, randomFillSync } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { concatBytes, readU32 } from '../base/bytes.ts'
 import { crc32 } from '../base/checksum/crc32.ts'
-import { StrettoError } from '../base/errors/errors.ts'
 import { type BackupSource, checkWholeBackup } from '../storage/backup/backup-check.ts'
 import { type BackupHeader, backupTrailerBytes } from '../storage/backup/backup-format.ts'
 import { BackupCipher, type BackupKeys, decryptBackup, noBackupKeys } from '../storage/backup/encryption.ts'
+import { corruptError } from '../storage/log/errors.ts'
 
 const pieceBytes = 1_048_576
 
@@ -48,7 +49,8 @@ export async function* checkBackup(source: AsyncIterable<Uint8Array>): AsyncGene
     last = bytes.slice(end)
     yield piece
   }
-  if (last.length < backupTrailerBytes || readU32(last, 0) !== crc) throw corrupt('the backup was corrupted in transit')
+  if (last.length < backupTrailerBytes || readU32(last, 0) !== crc)
+    throw corruptError('the backup was corrupted in transit')
 }
 
 /** Encrypts a backup file; passes it on as it is if the key is null. */
@@ -90,12 +92,8 @@ async function readAt(handle: FileHandle, from: number, length: number): Promise
   const bytes = new Uint8Array(length)
   for (let at = 0; at < length; ) {
     const { bytesRead } = await handle.read(bytes, at, length - at, from + at)
-    if (bytesRead === 0) throw corrupt('the backup became shorter while it was read')
+    if (bytesRead === 0) throw corruptError('the backup became shorter while it was read')
     at += bytesRead
   }
   return bytes
-}
-
-function corrupt(text: string): StrettoError {
-  return new StrettoError('CORRUPT', text)
 }

@@ -1,20 +1,28 @@
 // Groups with `by` stay within their limits of memory, and pause between short steps.
+
 import t from 'tap'
+import { ConcurrencyLimit } from '../../lib/base/concurrency-limit.ts'
 import { Heap } from '../../lib/base/structures/heap.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
-import { MemoryPermits } from '../../lib/state/kv/queries/memory-permits.ts'
-import { RevisionReader, type Steps } from '../../lib/state/kv/queries/revision-reader.ts'
+import { memoryPermitCount, RevisionReader, type Steps } from '../../lib/state/kv/queries/revision-reader.ts'
 import { collectionTest, errorOf } from '../helpers/sim/sim-collections.ts'
 
 void t.test('two reads hold a permit, and the others follow in order', async t => {
-  const permits = new MemoryPermits()
+  const permits = new ConcurrencyLimit(memoryPermitCount)
+  const releases: (() => void)[] = []
   let begun = ''
-  const acquire = (names: string): void => names.split('').forEach(name => permits.acquire(() => (begun += name)))
+  const acquire = (names: string): void =>
+    names.split('').forEach(name =>
+      permits.run(release => {
+        begun += name
+        releases.push(release)
+      })
+    )
   acquire('abcd')
   t.equal(begun, 'ab')
-  permits.release()
+  releases.shift()!()
   t.equal(begun, 'abc')
-  for (let left = 3; left > 0; left--) permits.release()
+  for (let left = 3; left > 0; left--) releases.shift()!()
   acquire('efg')
   t.equal(begun, 'abcdef')
 })
@@ -24,8 +32,11 @@ collectionTest(t, 'a result has all groups or the first ones, and is never cut s
   await Promise.all(Array.from({ length: 10_001 }, (_, n) => rows.put(String(n), { n })))
   await rows.ready()
   const below = (lt: number) => rows.by.n.groups({ by: ['n'], bounds: { n: { lt } } })
-  const acquired = t.capture(MemoryPermits.prototype, 'acquire', MemoryPermits.prototype.acquire)
-  const released = t.capture(MemoryPermits.prototype, 'release', MemoryPermits.prototype.release)
+  const [limits, acquire] = [new Set<ConcurrencyLimit>(), ConcurrencyLimit.prototype.run]
+  const acquired = t.capture(ConcurrencyLimit.prototype, 'run', function (this: ConcurrencyLimit, start) {
+    limits.add(this)
+    acquire.call(this, start)
+  })
   t.strictSame([(await below(1_000)).length, acquired.calls.length], [1_000, 0], 'a small report waits for nothing')
   const [all, error, best] = await Promise.all([
     below(10_000),
@@ -36,7 +47,10 @@ collectionTest(t, 'a result has all groups or the first ones, and is never cut s
   t.match(error, { code: 'TOO_LARGE', message: /more than 10000 groups/ })
   t.strictSame(best, [{ value: [10_000], count: 1, sum: 10_000 }])
   t.ok(acquired.calls.length >= 3, 'each large report has needed a permit')
-  t.equal(released.calls.length, acquired.calls.length, 'a failure returns its permit too')
+  t.ok(
+    [...limits].every(({ taken }) => taken === 0),
+    'a failure returns its permit too'
+  )
 
   const { run } = RevisionReader.prototype
   const moves = (['push', 'pop'] as const).map(name => t.capture(Heap.prototype, name, Heap.prototype[name]))

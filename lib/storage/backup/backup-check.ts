@@ -2,7 +2,7 @@
 
 import { readU32 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
-import { StrettoError } from '../../base/errors/errors.ts'
+import { corruptError } from '../log/errors.ts'
 import {
   type BackupHeader,
   backupHeaderLength,
@@ -37,8 +37,9 @@ export async function checkWholeBackup(
   const headerBytes = backupHeaderLength(await source.read(0, Math.min(size, backupPrefixBytes)))
   const header = readBackupHeader(await source.read(0, Math.min(size, headerBytes)))
   const whole = headerBytes + header.size + backupTrailerBytes
-  if (size < whole) throw corrupt(`the backup is truncated: it has ${size} bytes of ${whole}`)
-  if (size > whole && size !== bytesOfEtcdctl(whole)) throw corrupt(`the backup has ${size - whole} bytes too many`)
+  if (size < whole) throw corruptError(`the backup is truncated: it has ${size} bytes of ${whole}`)
+  if (size > whole && size !== bytesOfEtcdctl(whole))
+    throw corruptError(`the backup has ${size - whole} bytes too many`)
   const end = whole - backupTrailerBytes
   let crc = 0
   for (let at = 0; at < end; at += pieceBytes) {
@@ -47,7 +48,7 @@ export async function checkWholeBackup(
     onPiece(piece)
   }
   const trailer = await source.read(end, whole)
-  if (readU32(trailer, 0) !== crc) throw corrupt('the backup is corrupt, or was altered')
+  if (readU32(trailer, 0) !== crc) throw corruptError('the backup is corrupt, or was altered')
   onPiece(trailer)
   return { header, headerBytes }
 }
@@ -57,8 +58,4 @@ export async function checkWholeBackup(
  */
 function bytesOfEtcdctl(size: number): number {
   return Math.ceil(size / 512) * 512 + 32
-}
-
-function corrupt(text: string): StrettoError {
-  return new StrettoError('CORRUPT', text)
 }
