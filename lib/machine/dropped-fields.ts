@@ -73,8 +73,13 @@ function findDropped(
 ): void {
   const objects = outputs.filter(hasFields)
   const lostObjects = Math.max(0, inputs.filter(({ fields }) => fields !== undefined).length - objects.length)
+  let keptNames: ReadonlySet<string> | undefined
   for (const [name, { before, after }] of valuesByField(inputs, objects)) {
-    if (before.length - after.length > lostObjects) onDropped(path, name)
+    if (before.length - after.length > lostObjects) {
+      // A name that the schema has only normalized is the key of a record, which is data.
+      keptNames ??= new Set(objects.flatMap(Object.keys).map(normalized))
+      onDropped(path, after.length === 0 && keptNames.has(normalized(name)) ? '*' : name)
+    }
     if (before.some(hasParts)) findDropped(before, after, [...path, name], onDropped)
   }
   if (!inputs.some(({ items }) => items?.some(hasParts))) return
@@ -112,6 +117,10 @@ function propertyNamesIn(schema: object): Set<string> {
       if (value === Object(value) && objects.size < schemaObjectsMax) objects.add(value)
     }
   return names
+}
+
+function normalized(name: string): string {
+  return name.trim().toLowerCase()
 }
 
 function hasParts({ fields, items }: Outline): boolean {
