@@ -2,7 +2,7 @@
 
 import { hasCode } from '../../base/errors/errors.ts'
 import { touchedBytesMax } from '../../protocol/kv/commands.ts'
-import { endOfPattern, keysPerRecordMax, readDefinition } from '../../protocol/kv/indexes/definition.ts'
+import { endOfPattern, keysPerRecordMax, readIndexExtent } from '../../protocol/kv/indexes/definition.ts'
 import type { CallOptions } from '../options.ts'
 import type { SessionClient } from '../session-client.ts'
 import { readIndexStatuses } from '../store-requests.ts'
@@ -27,7 +27,7 @@ export async function readEntriesOfKey(session: SessionClient, options: CallOpti
     throw error
   })
   const indexes = statuses.map(status => {
-    const definition = readDefinition(status.definition)
+    const definition = readIndexExtent(status.definition)
     const patterns = [definition.namespacePattern, definition.keyPattern].map(parts => parts.map(toBinaryString))
     return { namespacePattern: patterns[0]!, keyPattern: patterns[1]!, entries: keysPerRecordMax(definition) }
   })
