@@ -35,16 +35,17 @@ collectionTest(t, 'ready waits for the last index, and names it at a timeout', a
   await t.resolves(items.ready())
 })
 
-for (const [name, roundTripMs, valueBytes, pages] of [
-  ['small pages from a near node', 1, 0, [100, 100, 100, 100]],
-  ['larger pages from a far node', 150, 0, [100, 100, 400, 50]],
-  ['small pages of large records from a far node', 150, 3_000, [100, 100, 100, 50]]
+for (const [name, roundTripMs, smallRecords, pages] of [
+  ['small pages from a near node', 1, Infinity, [100, 100, 100, 100]],
+  ['larger pages from a far node', 150, Infinity, [100, 100, 400, 50]],
+  ['small pages of large records from a far node', 150, 0, [100, 100, 100, 50]],
+  ['few large records at a time when they follow small ones', 150, 200, [100, 100, 100, 50]]
 ] as const) {
   collectionTest(t, `rewrite takes ${name}`, async (t, world) => {
     const { db, sim } = world
     const length = pages.reduce((sum, records) => sum + records, 0)
-    const value = JSON.stringify({ text: 'x'.repeat(valueBytes) })
-    await Promise.all(Array.from({ length }, (_, at) => db.put(`r/${at}`, value)))
+    const valueAt = (at: number): string => JSON.stringify({ text: at < smallRecords ? '' : 'x'.repeat(3_000) })
+    await Promise.all(Array.from({ length }, (_, at) => db.put(`r/${1_000 + at}`, valueAt(at))))
     setRoundTrip(world, roundTripMs)
     const { session } = db.internals
     const sendWrite = session.sendWrite.bind(session)
