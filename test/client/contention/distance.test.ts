@@ -84,3 +84,15 @@ t.test('the expected duration of a commit follows a lasting delay, and ignores a
     expected.push(await roundTripsAfter(stalledRoundTrips * roundTripMs))
   t.strictSame(expected, [1, 1, 2, 1])
 })
+
+t.test('the turns of a slow spell that has ended fail no call with a shorter timeout', async t => {
+  const crowd = await startFar()
+  const db = crowd.db(0)
+  await crowd.sim.end(db.put('session', 'open'))
+  const timeout = 6 * roundTripMs
+  const stall = (value: string | null): string => (crowd.sim.cluster.leader!.stall(timeout), plusOne(value))
+  // The first commit and the first pipeline are slow. The last call waits for a further one, and so keeps the backlog.
+  const calls = upTo(depthMax + 2).map(at => db.update('sold', at <= depthMax ? stall : plusOne, { timeout: '1m' }))
+  const fate = calls[depthMax]!.then(() => fateOf(db.update('sold', plusOne, { timeout })))
+  t.equal(await crowd.sim.end(fate), 'applied')
+})
