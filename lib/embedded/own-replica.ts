@@ -17,6 +17,8 @@ import { type Consistency, type ErrorReply, retryElsewhereAfterMs } from '../pro
 const avoidedMs = 2_000
 /** The watchdog needs two periods and their ticks, and the leader needs some time afterwards. */
 const ownAttemptMsMax = 3 * retryElsewhereAfterMs
+/** Up to this round trip to the leader, the read index arrives within the ordinary time of an attempt. */
+const ordinaryRoundTripMsMax = 0.8 * retryElsewhereAfterMs
 
 /** Returns the parts for a client that reads the replica of the node that `parts.net` calls local. */
 export function withOwnReplica(parts: ClientParts): ClientParts {
@@ -36,6 +38,8 @@ class OwnReplicaRoute extends ReadRoute {
   #isAtOwnFollower = false
   /** From then on, the read follows the leader, even if the own node becomes that. */
   #hasLeftOwnFollower = false
+  /** The round trip to a very distant leader, which the own follower gets in addition; otherwise 0. */
+  #distanceMs = 0
 
   constructor({ connections }: ClientContext, consistency: Consistency, watchdog: OwnNodeWatchdog) {
     super(connections, consistency)
@@ -50,9 +54,17 @@ class OwnReplicaRoute extends ReadRoute {
   override choose(path: Connection, now: number, deadline: number): Connection {
     const own = this.#ownFollower(path, now, deadline)
     this.#isAtOwnFollower = own !== null
+    const { shortestMs } = path.roundTrip
+    this.#distanceMs = own !== null && shortestMs > ordinaryRoundTripMsMax ? Math.ceil(shortestMs) : 0
+    // So far, the only measurement may be a slow login.
+    if (this.#distanceMs > 0) path.measure(now)
     const chosen = own ?? super.choose(path, now, deadline)
     if (chosen.isLocal && this.mayLag) this.#watchdog.watch(chosen, now)
     return chosen
+  }
+
+  override timeoutMs(deadline: number, path: Connection, now: number): number {
+    return super.timeoutMs(deadline - this.#distanceMs, path, now) + this.#distanceMs
   }
 
   /** A follower's refusal is never final: it may not have applied the user of a login yet, for example. */

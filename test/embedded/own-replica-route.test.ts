@@ -1,10 +1,12 @@
 // Which node gets the reads of a client with an own replica, in virtual time.
+
 import { t } from 'tap'
 import type { ErrorCode } from '../../lib/base/errors/errors.ts'
 import { Client } from '../../lib/client/kv-client.ts'
 import { withOwnReplica } from '../../lib/embedded/own-replica.ts'
 import { clientFrameKind, readQueryFrame, writeErrorReply } from '../../lib/protocol/client.ts'
 import { ClientHarness } from '../helpers/client/client-harness.ts'
+import { DistantClient } from '../helpers/client/distant-client.ts'
 import type { ModelNode } from '../helpers/client/model-cluster.ts'
 
 const isQuery = (frame: Uint8Array): boolean => frame[4] === clientFrameKind.read || frame[4] === clientFrameKind.scan
@@ -155,4 +157,19 @@ t.test('a transaction needs one read index, and asks once for each key', async t
   ])
   t.same(await wayOf(values), ['n3 linearizable', 'n3 session'])
   t.match(await values, [null, { value: 'v' }, { value: 'v' }, null])
+})
+
+t.test('the own follower gets the round trip to a very distant leader in addition, but not a slow login', async t => {
+  const timeoutsAt = async (roundTripMs: number, loginMs: number): Promise<number[]> => {
+    const rig = new DistantClient({ roundTripsMs: [roundTripMs, 0], access: 'embedded', loginMs })
+    rig.time.run(1_200)
+    for (const timeout of [5_000, 5_000, 650]) {
+      await rig.settled(rig.db.get('k', { timeout }))
+      rig.time.run(10)
+    }
+    return queriesAt(rig.node('n2')).map(({ timeoutMs }) => timeoutMs)
+  }
+  t.strictSame(await timeoutsAt(150, 0), [200, 200, 200])
+  t.strictSame(await timeoutsAt(500, 0), [700, 700, 650])
+  t.strictSame(await timeoutsAt(2, 800), [1_002, 200, 200])
 })
