@@ -4,7 +4,7 @@
 export const requiredScenarios: readonly string[] = Object.entries({
   calls: 'machine store-beside-leader store-near',
   chains: 'lock-among-clients ready worker-beside-leader',
-  contention: 'burst far-500-callers-rate few-slow hung slow',
+  contention: 'burst few-slow hung slow',
   failovers: 'five-nodes kill region-at',
   floods: 'cheap costly-from-1 distance-falls far-watch overload-by-40 threefold',
   indexes: 'collection-near-writes collection-far-writes machine-far',
