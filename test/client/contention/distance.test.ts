@@ -58,6 +58,40 @@ t.test('a slow turn sends its commit only if the answer can arrive in time', asy
   t.strictSame([await fateWith(0.8), await fateWith(1.2)], ['not-applied', 'applied'])
 })
 
+t.test('a call that runs again without a turn sends its commit only if the answer can arrive in time', async t => {
+  const fateWith = async (roundTripsLeft: number): Promise<string> => {
+    const crowd = await startFar()
+    const timeout = 10 * roundTripMs
+    const returnsAt = crowd.sim.now + timeout - roundTripsLeft * roundTripMs
+    let runs = 0
+    // The first run takes more than half of the time, so the call gets no turn.
+    const change = async (): Promise<string> => {
+      if (++runs === 1) await Promise.all([crowd.db(1).put('sold', '0'), crowd.sleep(4 * roundTripMs)])
+      else await crowd.sleep(returnsAt - crowd.sim.now)
+      return '1'
+    }
+    return await crowd.sim.end(fateOf(crowd.db(0).update('sold', change, { timeout })))
+  }
+  t.strictSame([await fateWith(0.8), await fateWith(1.2)], ['not-applied', 'applied'])
+})
+
+t.test('slow commits of the past withhold neither a first commit nor that of a quick turn', async t => {
+  const crowd = await startFar()
+  const db = crowd.db(0)
+  const timeout = 10 * roundTripMs
+  const fateWith = (firstRun: () => Promise<unknown>): Promise<string> => {
+    let runs = 0
+    const change = async (): Promise<string> => {
+      if (++runs === 1) await firstRun()
+      contentionOf(db.internals.session).commitMs = timeout
+      return '1'
+    }
+    return crowd.sim.end(fateOf(db.update('sold', change, { timeout })))
+  }
+  t.equal(await fateWith(() => crowd.sleep(7 * roundTripMs)), 'applied')
+  t.equal(await fateWith(() => crowd.db(1).put('sold', '0')), 'applied')
+})
+
 t.test('a displaced run is checked before it is repeated only if its function is slow', async t => {
   const runsWith = async (workMs: number): Promise<number> => {
     const crowd = await startFar()
