@@ -384,6 +384,7 @@ t.test('a caller that retries immediately does not block the event loop', async 
 function callInTurn(flow: FlowControl, from: number, until: number, tookMs: number): void {
   for (let now = from; now < until; now += 100) {
     const call = { cost, sentAt: now, costInFlight: 0 }
+    flow.queued(cost)
     flow.sent(call, now)
     flow.answered(call, now + tookMs, 100)
     flow.ended(cost)
@@ -431,6 +432,19 @@ function refusalAfterPause(pauseMs: number): StrettoError | null {
   flow.queued(cost)
   return flow.refuseQueued(now + pauseMs / 10, now, now)
 }
+
+t.test('one quick response after a slow spell ends the refusals of calls with a short timeout', async t => {
+  const isRefusedAfter = (latencyMs: number): boolean => {
+    const flow = new FlowControl('calls')
+    callInTurn(flow, 0, 10_000, 1_000)
+    const now = 10_000 + latencyMs
+    callInTurn(flow, 10_000, 10_001, latencyMs)
+    flow.queued(2 * cost)
+    flow.sent({ cost, sentAt: now, costInFlight: 0 }, now)
+    return flow.refuseQueued(now + 500, now, now) !== null
+  }
+  t.strictSame([50, 400, 1_000].map(isRefusedAfter), [false, true, true])
+})
 
 t.test('after the distance has grown, calls gather only if they exceed the window', async t => {
   const flow = new FlowControl('calls')
