@@ -16,6 +16,8 @@ const blocksMax = 4096
 
 /** All times are milliseconds of the node's clock. */
 export class WriteTimeline {
+  /** How long the last committed block has waited for its quorum. Zero if this leadership has committed none. */
+  lastQuorumMs = 0
   readonly #first = new Float64Array(blocksMax)
   readonly #last = new Float64Array(blocksMax)
   readonly #term = new Float64Array(blocksMax)
@@ -70,6 +72,7 @@ export class WriteTimeline {
     while (this.#uncommitted < this.#next && this.#last[this.#uncommitted % blocksMax]! <= index) {
       this.#quorumAt[this.#uncommitted % blocksMax] = turnAskedAt
       this.#committedAt[this.#uncommitted % blocksMax] = at
+      this.lastQuorumMs = turnAskedAt - this.#handedAt[this.#uncommitted % blocksMax]!
       this.#uncommitted++
     }
   }
@@ -79,6 +82,7 @@ export class WriteTimeline {
     this.#oldest = this.#next
     this.#undurable = this.#next
     this.#uncommitted = this.#next
+    this.lastQuorumMs = 0
   }
 
   /**

@@ -27,6 +27,13 @@ export const stalls: readonly Mutant[] = [
     by: hungDisk
   },
   {
+    name: 'transfers-leadership-although-all-disks-are-slow',
+    invariant: 'IL6',
+    also: [],
+    patches: [{ file: 'lib/node/health/stall-detector.ts', find: 'if (!isShared)', replace: 'if (true)' }],
+    by: hungDisk
+  },
+  {
     name: 'keeps-its-watches-with-a-hung-disk',
     invariant: 'IW6',
     also: [],

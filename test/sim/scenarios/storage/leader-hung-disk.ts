@@ -12,6 +12,7 @@ export async function scenario(): Promise<void> {
   await oneHangs()
   await followerHangs()
   await allHang()
+  await allAreSlow()
   await nobodyElseIsLeft()
 }
 
@@ -83,6 +84,21 @@ async function allHang(): Promise<void> {
     () => `${leader.id} has stepped down without a successor`
   )
   await scene.until('IL6', 'the write has a result', () => pending.result?.kind === 'answer', 3_000)
+}
+
+/** All disks are slow, and a write that waits behind another one counts as a stall: the leader stays. */
+async function allAreSlow(): Promise<void> {
+  const scene = new Scenario({ seed: 35, nodes: 3 })
+  const leader = await scene.elect()
+  let isHandingOver = false
+  scene.onSent = ({ message }) => void (isHandingOver ||= message.kind === 'timeout-now')
+  for (const { disk } of scene.cluster.nodes) Object.assign(disk.settings, { syncMsMin: 700, syncMsMax: 900 })
+  scene.begin(leader, scene.nextProposal('y'))
+  await scene.pass(100)
+  await scene.write(leader)
+  check(leader.node!.health.unfit !== null, 'IX1', () => 'the leader has noticed no stall')
+  await scene.pass(7_000)
+  check(!isHandingOver, 'IL6', () => `${leader.id} has tried to hand over to a node that is as slow`)
 }
 
 /** Only two unhealthy nodes are left. */
