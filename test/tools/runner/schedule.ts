@@ -9,8 +9,8 @@ import { type Duration, type Durations, durationOf } from './durations.ts'
 
 /** Each job of the rotation is due once in this many days. */
 export const turns = 7
-/** Decides which jobs share a day. Of the numbers below 100, this one spreads their CPU time most evenly. */
-const daySalt = 66
+/** Decides which jobs share a day. It is chosen so that the jobs of each day fit, which a test checks. */
+const daySalt = 210
 /** Shorter jobs keep the order of their paths, because neighbours execute the same code, which V8 then has compiled. */
 const longSeconds = 5
 /** Due jobs of this length begin first, because near the deadline only shorter ones still fit. */
