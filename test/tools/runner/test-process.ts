@@ -17,7 +17,8 @@ const timeout = 600_000
 
 const [program, first] = process.argv.splice(1)
 const root = new URL('../../../', pathToFileURL(program!))
-process.argv.push('tests') // tap names directories after the command
+// tap names directories after the command. Two jobs can run one file at the same time, and must not share them.
+process.argv.push(process.pid.toString(36))
 leavePromisesAlone()
 guardEmptyPatterns()
 const umask = process.umask()
