@@ -14,7 +14,7 @@ export type TargetMembership =
   /** The change is already in effect. */
   | { readonly kind: 'done' }
   | { readonly kind: 'refused'; readonly text: string }
-  /** The change needs the join request of a node. */
+  /** The change needs the join request of a node, or the end of a node that still runs. */
   | { readonly kind: 'awaits'; readonly text: string }
 
 /** What the leader knows besides the configuration. */
@@ -23,6 +23,8 @@ export interface MembershipRequestView {
   readonly joinRequest: JoinRequest | null
   /** Returns the address that the member has recently reported as its own; null for none. */
   readonly reportedAddress: (key: MemberKey) => string | null
+  /** Returns the address that the member advertises on its link to the leader; undefined if that is not known. */
+  readonly connectedAddress: (key: MemberKey) => string | undefined
   /** Whether the member has not answered for a while, so that another node may take over its id or address. */
   readonly isAway: (key: MemberKey) => boolean
   /** All members run a release that allows two incarnations of one id in the configuration. */
@@ -112,6 +114,11 @@ function moved(member: Member, address: string, now: Membership, view: Membershi
       if (next === null || next === taken) return refused(`${taken} is the address of ${holder.id}`)
       moves.set(holder, next)
     }
+  }
+  for (const [{ key, id }, next] of moves) {
+    // The request comes from a copy of the data directory, or the link to a dead process has not timed out yet.
+    const current = view.connectedAddress(key) ?? next
+    if (current !== next) return { kind: 'awaits', text: `${id} is still connected at ${current}` }
   }
   return wanted({ ...now, members: now.members.map(one => ({ ...one, address: moves.get(one) ?? one.address })) })
 }

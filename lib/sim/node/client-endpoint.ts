@@ -32,7 +32,8 @@ export function createClientService(
     env,
     runtime: () => {
       const { node, machine, replicated } = owner
-      return node === null || machine === null ? null : { node, machine, replicatedMachine: replicated! }
+      if (node === null || machine === null) return null
+      return { node, machine, replicatedMachine: replicated!, addresses: owner.runtime!.addresses }
     },
     isStandingBy: () => owner.supervisor?.phase.name === 'standby',
     welcome: () => welcomeOf(owner.supervisor?.id ?? owner.id, owner.runtime),
