@@ -1,10 +1,9 @@
 // A local copy of a key range, in key order. A watch keeps it up to date, also across reconnects and compacted history.
-import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors/errors.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 import { checkArgumentsOf } from '../mistakes/ignored-arguments.ts'
 import type { Entry } from '../results.ts'
-import { encodeText } from '../values/encoding.ts'
+import { SortedKeys } from './sorted-keys.ts'
 import type { Watch } from './watch.ts'
 import { type Batch, type Change, rollbackRevision } from './watch-options.ts'
 
@@ -33,7 +32,8 @@ export interface Mirror<V> extends AsyncDisposable, Iterable<Entry<V>> {
    */
   get(key: string): Entry<V> | null
   /**
-   * The entries whose keys begin with `prefix`, in key order. The iterator is invalid once the copy has changed.
+   * The entries whose keys begin with `prefix`, in key order. If the copy changes during a loop, the loop continues
+   * after its last key, so it visits each key that stays exactly once.
    *
    * @example
    * for (const { key, value } of config.entries('config/mail/')) console.log(key, value)
@@ -76,11 +76,12 @@ export class LiveMirror<V> implements Mirror<V> {
   #hasFailed = false
   readonly #listeners = new Set<MirrorListener<V>>()
   readonly #errorListeners = new Set<MirrorErrorListener>()
+  /** A listener for errors is running. */
+  #isReporting = false
   /** Errors of values that cannot be decoded, by key. */
   readonly #undecodable = new Map<string, unknown>()
   readonly #entries = new Map<string, Entry<V>>()
-  /** The keys of `#entries` in the order of the store. */
-  #keys: string[] = []
+  readonly #keys = new SortedKeys()
   #revision = 0
   /** The cluster has gone back, so an entry can have the same revision as in the copy, and another value. */
   #isRolledBack = false
@@ -117,10 +118,10 @@ export class LiveMirror<V> implements Mirror<V> {
   }
 
   *#entriesWith(prefix: string): Generator<Entry<V>, undefined> {
-    for (let at = lowerBound(this.#keys, prefix); at < this.#keys.length; at++) {
-      const key = this.#keys[at]!
+    for (const key of this.#keys.from(prefix)) {
       if (!key.startsWith(prefix)) return
       yield this.#entries.get(key)!
+      this.#throwIfFailed()
     }
   }
 
@@ -136,8 +137,10 @@ export class LiveMirror<V> implements Mirror<V> {
     else {
       const onError = listener as MirrorErrorListener
       this.#errorListeners.add(onError)
-      for (const error of this.#undecodable.values()) report([onError], error)
-      if (this.failure !== null) report([onError], this.failure)
+      // A listener that subscribes again would get the same error without end.
+      if (this.#isReporting) return this
+      for (const error of this.#undecodable.values()) this.#report(error, [onError])
+      if (this.failure !== null) this.#report(this.failure, [onError])
     }
     return this
   }
@@ -183,7 +186,13 @@ export class LiveMirror<V> implements Mirror<V> {
       this.#hasFailed = this.#signal?.aborted !== true
       void this.close()
     }
-    report(this.#errorListeners, error)
+    this.#report(error)
+  }
+
+  #report(error: unknown, listeners: Iterable<MirrorErrorListener> = currentOf(this.#errorListeners)): void {
+    this.#isReporting = true
+    for (const listener of listeners) callGuarded(() => listener(error), printFailure)
+    this.#isReporting = false
   }
 
   /** Without a listener for errors, an application that only listens to changes would never learn why they end. */
@@ -208,7 +217,7 @@ export class LiveMirror<V> implements Mirror<V> {
     this.#undecodable.delete(key)
     if (change.type === 'put' || change.undecodable === undefined) return
     this.#undecodable.set(key, change.undecodable)
-    report(this.#errorListeners, change.undecodable)
+    this.#report(change.undecodable)
   }
 
   #change(revision: number, changes: readonly Change<V>[]): void {
@@ -218,7 +227,8 @@ export class LiveMirror<V> implements Mirror<V> {
       else this.#delete(nameOf(entry))
     }
     if (changes.length === 0) return
-    for (const listener of this.#listeners) callGuarded(() => listener(changes, revision), this.#listenerFailed)
+    for (const listener of currentOf(this.#listeners))
+      callGuarded(() => listener(changes, revision), this.#listenerFailed)
   }
 
   /** All current entries have arrived: replaces the copy, and reports missing entries as deleted. */
@@ -226,7 +236,7 @@ export class LiveMirror<V> implements Mirror<V> {
     const present = this.#present ?? new Map<string, Entry<V>>()
     this.#present = null
     const changes: Change<V>[] = []
-    for (const name of this.#keys) {
+    for (const name of this.#keys.from('')) {
       if (!present.has(name)) changes.push(deletionOf(this.#entries.get(name)!, revision))
     }
     for (const [key, entry] of present) {
@@ -239,12 +249,12 @@ export class LiveMirror<V> implements Mirror<V> {
 
   #put(entry: Entry<V>): void {
     const key = nameOf(entry)
-    if (!this.#entries.has(key)) this.#keys.splice(lowerBound(this.#keys, key), 0, key)
+    if (!this.#entries.has(key)) this.#keys.add(key)
     this.#entries.set(key, entry)
   }
 
   #delete(key: string): void {
-    if (this.#entries.delete(key)) this.#keys.splice(lowerBound(this.#keys, key), 1)
+    if (this.#entries.delete(key)) this.#keys.delete(key)
   }
 }
 
@@ -254,8 +264,9 @@ function printFailure(error: unknown): void {
   printFailureOf('a listener of a mirror')(error)
 }
 
-function report(listeners: Iterable<MirrorErrorListener>, error: unknown): void {
-  for (const listener of listeners) callGuarded(() => listener(error), printFailure)
+/** Leaves out the listeners that are added or removed during the iteration. */
+function* currentOf<Listener>(listeners: ReadonlySet<Listener>): Generator<Listener> {
+  for (const listener of Array.from(listeners)) if (listeners.has(listener)) yield listener
 }
 
 function deletionOf({ key, keyBytes }: Entry<unknown>, modRevision: number): Change<never> {
@@ -266,19 +277,4 @@ function deletionOf({ key, keyBytes }: Entry<unknown>, modRevision: number): Cha
 /** A unique string for the key: its text, with its bytes if it is not valid UTF-8. */
 function nameOf({ key, keyBytes }: Entry<unknown>): string {
   return keyBytes === undefined ? key : `${key}\0${keyBytes.join()}`
-}
-
-/** The index of the first key that is not before `key` in the order of their bytes, which is that of the store. */
-function lowerBound(keys: readonly string[], key: string): number {
-  const bytes = encodeText(key)
-  let low = 0
-  let high = keys.length
-  // Looks at the last one first: the current entries arrive in order.
-  let at = high - 1
-  while (low < high) {
-    if (compareBytes(encodeText(keys[at]!), bytes) < 0) low = at + 1
-    else high = at
-    at = (low + high) >>> 1
-  }
-  return low
 }
