@@ -122,7 +122,10 @@ export abstract class QueuedIterator {
     }
   }
 
-  readonly #onAbort = (): void => {
+  readonly #onAbort = (): void => this.aborted()
+
+  /** Call it when the signal has aborted. */
+  aborted(): void {
     this.discard()
     this.fail(this.#signal?.reason)
   }
