@@ -12,12 +12,15 @@ import { type Batch, type Change, rollbackRevision, type WatchSettings } from '.
 
 /** Batches of changes, each of one revision. Ends with `return` (as by `break`), its signal or an error. */
 export interface Watch<V> extends AsyncItems<Batch<V>> {
-  /** All changes up to this revision have arrived; null until the start revision is known. */
+  /**
+   * All changes up to this revision have arrived. It is null until the start revision is known, and with `initial`
+   * until all current entries have arrived.
+   */
   readonly revision: number | null
   /**
    * Resolves with the revision at which the watch begins: it reports every later change. With `initial`, resolves when
-   * the current entries have arrived. Writes of the same client that are called after `watch` need no `ready`. Rejects
-   * if the watch ends before.
+   * the current entries have arrived, or as many as a node sends ahead of the loop, which is about 256 KiB. Writes of
+   * the same client that are called after `watch` need no `ready`. Rejects if the watch ends before.
    *
    * @example
    * const watch = db.watch({ prefix: 'config/' })
@@ -64,8 +67,8 @@ export class WatchStream extends QueuedIterator implements Subscriber, AsyncItem
   }
 
   ready(): Promise<number> {
-    const { revision } = this
-    if (revision !== null && !this.subscription.initial) return Promise.resolve(revision)
+    const revision = this.subscription.initial ? this.subscription.readyRevision : this.revision
+    if (revision !== null) return Promise.resolve(revision)
     this.#readying ??= new PendingCall()
     if (this.isEnded) this.#readying.fail(endedError())
     return this.#readying.promise
@@ -83,11 +86,17 @@ export class WatchStream extends QueuedIterator implements Subscriber, AsyncItem
       this.waitingBytes += cost
     }
     this.resolveWaiting()
+    if (changes.isPage) this.#resolveReady()
+  }
+
+  #resolveReady(): void {
+    const revision = this.subscription.readyRevision
+    if (revision !== null) this.#readying?.succeed(revision)
   }
 
   mark(kind: Mark, revision: number): void {
-    if (kind !== 'reset') this.#readying?.succeed(this.revision)
-    else if (revision === rollbackRevision) this.#knownRevision = revision
+    this.#resolveReady()
+    if (kind === 'reset' && revision === rollbackRevision) this.#knownRevision = revision
     if (kind === 'progress') {
       if (this.#settings.progressMs === 0 || revision <= this.#knownRevision) return
       // Replaces an earlier `progress` batch that was not consumed.
