@@ -1,6 +1,7 @@
 // An operator copies the data directories of a running cluster to other machines, and starts nodes on them.
 import assert from 'node:assert/strict'
 import { t } from 'tap'
+import { welcomeOf } from '../../lib/server/clients/welcome.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { freshSeeds } from '../helpers/daily.ts'
 import { isReady, StartMistakes } from '../helpers/sim/start-mistakes.ts'
@@ -45,7 +46,53 @@ async function askForMoves(seed: number): Promise<void> {
   await site.until('the member has moved', () => loggedAddresses(moved)?.includes(addressOf(moved)) === true)
 }
 
-for (const seed of freshSeeds(8)) {
+function checkReferrals(site: StartMistakes, copies: readonly SimNode[]): void {
+  const named = copies.flatMap(({ id, runtime }) => welcomeOf(id, runtime).members)
+  for (const { address } of named) assert(!site.nodes.map(addressOf).includes(address), `a copy names ${address}`)
+}
+
+/** Staging has a list of its own. Its nodes start and restart in any order, and one may be missing or empty. */
+async function startWithList(seed: number): Promise<void> {
+  const { site, random } = await startProduction(seed, [1, 3, 3, 5][seed % 4]!)
+  const copies = site.nodes.map(node => copyOf(site, node))
+  const cluster = new Map(copies.map(copy => [copy.id, addressOf(copy)]))
+  site.checkInvariant = () => {
+    checkReferrals(site, copies)
+    for (const { host, remote } of site.cluster.memoryNetwork.links)
+      assert(!host.includes('staging') || !site.nodes.some(node => node.host === remote), `${host} dials ${remote}`)
+  }
+  const late = copies.length > 1 && random.chance(0.7) ? copies[random.below(copies.length)] : undefined
+  const started = copies.filter(copy => copy !== late)
+  for (let step = 0; step < 8; step++) {
+    site.start(started[random.below(started.length)]!, { cluster })
+    await site.pass(random.below(random.chance(0.5) ? 100 : 4_000))
+  }
+  for (const copy of started) site.start(copy, { cluster })
+  await site.call(started[0]!, db => db.put('owner', 'staging'))
+  const hasNewAddresses = (copy: SimNode): boolean => loggedAddresses(copy)?.join() === copies.map(addressOf).join()
+  await site.until('staging has stored all its addresses', () => started.every(hasNewAddresses))
+  if (late !== undefined) {
+    if (random.chance(0.5)) site.wipe(late)
+    await site.serve(late, { cluster })
+  }
+  assert.equal((await site.call(site.nodes[0]!, db => db.get('owner')))?.value, 'production')
+}
+
+/** Without a list, the copies look like members that have moved. They dial production, which refuses them. */
+async function startWithoutList(seed: number): Promise<void> {
+  const { site, random } = await startProduction(seed, 3)
+  const copies = site.nodes.slice(random.below(3)).map(node => copyOf(site, node))
+  const secret = random.chance(0.5) && { peerSecret: new TextEncoder().encode('the secret of staging') }
+  site.checkInvariant = () => checkReferrals(site, copies)
+  for (const copy of copies) site.start(copy, { ...secret })
+  await site.call(copies[0]!, db => assert.rejects(db.put('owner', 'staging', { timeout: 8_000 })))
+  assert.equal((await site.call(site.nodes[0]!, db => db.get('owner')))?.value, 'production')
+  for (const node of site.nodes) assert.deepEqual(loggedAddresses(node), site.nodes.map(addressOf))
+}
+
+for (const seed of freshSeeds(Number(process.env['FC_RUNS'] ?? 8))) {
+  t.test(`copies with their own list never contact production: seed ${seed}`, t => t.resolves(startWithList(seed)))
+  t.test(`copies without a list send no client to production: seed ${seed}`, t => t.resolves(startWithoutList(seed)))
   t.test(`a leader moves a member only when it has left its old address: seed ${seed}`, t =>
     t.resolves(askForMoves(seed))
   )

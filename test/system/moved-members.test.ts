@@ -3,6 +3,7 @@ import { t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
 import { NodeProcess, RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
+import { until } from '../helpers/time/awaited.ts'
 
 t.test('members that all have new addresses find each other', async t => {
   const cluster = await RealCluster.startInProcess(t)
@@ -11,13 +12,23 @@ t.test('members that all have new addresses find each other', async t => {
   const addresses = (await freePorts(3)).map(port => `127.0.0.1:${port}`)
   const list = cluster.ids.map((id, at) => `${id}=${addresses[at]}`).join(',')
   // Of arguments given twice the later counts.
-  await cluster.startAll({ args: ['--cluster', list] })
+  const args = ['--cluster', list]
+  const first = cluster.start('n1', { args })
+  const alone = await until('n1 has opened its directory', () =>
+    statusOnce(addresses[0]!, ({ clusterId }) => clusterId !== '').catch(() => null)
+  )
+  t.strictSame(
+    alone.members.map(({ address }) => address),
+    addresses,
+    'the status sends no tool to the old addresses'
+  )
+  await Promise.all([first, cluster.start('n2', { args }), cluster.start('n3', { args })].map(node => node.ready()))
   const db = connect(addresses)
   t.teardown(() => db.close())
   t.match(await db.get('k'), { value: 'v' })
   const areWritten = ({ members }: { readonly members: readonly { readonly address: string }[] }): boolean =>
     members.every(({ address }) => addresses.includes(address))
-  for (const address of addresses) await statusOnce(address, areWritten)
+  await until('the leader has stored the addresses', async () => areWritten({ members: await db.cluster.members() }))
   t.match(await db.put('k', 'w'), { revision: Number })
 
   await t.test('a cluster list of another cluster with the same ids is refused', async t => {

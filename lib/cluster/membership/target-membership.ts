@@ -25,6 +25,8 @@ export interface MembershipRequestView {
   readonly reportedAddress: (key: MemberKey) => string | null
   /** Returns the address that the member advertises on its link to the leader; undefined if that is not known. */
   readonly connectedAddress: (key: MemberKey) => string | undefined
+  /** Returns the member's new address in the leader's --cluster, if all members have moved. */
+  readonly listedAddress: (member: Member) => string | undefined
   /** Whether the member has not answered for a while, so that another node may take over its id or address. */
   readonly isAway: (key: MemberKey) => boolean
   /** All members run a release that allows two incarnations of one id in the configuration. */
@@ -119,6 +121,12 @@ function moved(member: Member, address: string, now: Membership, view: Membershi
     // The request comes from a copy of the data directory, or the link to a dead process has not timed out yet.
     const current = view.connectedAddress(key) ?? next
     if (current !== next) return { kind: 'awaits', text: `${id} is still connected at ${current}` }
+  }
+  // In a copied cluster, a member that is never started would otherwise keep the address of its original for good.
+  const used = [...now.members.map(one => one.address), ...moves.values()]
+  for (const other of now.members.filter(one => !moves.has(one))) {
+    const next = view.listedAddress(other)
+    if (next !== undefined && !used.includes(next)) moves.set(other, next)
   }
   return wanted({ ...now, members: now.members.map(one => ({ ...one, address: moves.get(one) ?? one.address })) })
 }
