@@ -11,6 +11,7 @@ import { type OptionText, optionText } from '../../base/errors/option-text.ts'
 import { type ClusterClaim, claimRank } from '../../protocol/client.ts'
 import { type Membership, memberKey, type NodeId } from '../../raft/types.ts'
 import type { Metadata } from '../../storage/log/metadata/format.ts'
+import { oldMembersText } from '../membership/predecessors.ts'
 
 /** What an address has last answered. `vacant`: its port is closed, or its node belongs to no cluster. */
 export type AddressAnswer =
@@ -45,7 +46,8 @@ export function hasHadPeer(
 export function decideStart(
   own: ClusterClaim,
   answers: ReadonlyMap<string, AddressAnswer>,
-  askedMs: number
+  askedMs: number,
+  predecessors: readonly string[] = []
 ): StartDecision {
   const reasons: string[] = []
   for (const [address, answer] of answers) {
@@ -53,7 +55,7 @@ export function decideStart(
       reasons.push(silenceReason(own.nodeId, address, answer.reason))
     if (answer.kind !== 'claim' || !isRival(own, answer.claim)) continue
     const isStronger = (own.rank - answer.claim.rank || own.startId - answer.claim.startId) > 0
-    if (!isStronger) return { kind: 'refuse', text: refusalText(own, address, answer.claim) }
+    if (!isStronger) return { kind: 'refuse', text: refusalText(own, address, answer.claim, predecessors) }
     reasons.push(`waiting for ${address}, which has run alone too: stop that node`)
   }
   if (askedMs < askMsMin) return { kind: 'ask' }
@@ -70,11 +72,17 @@ function silenceReason(id: NodeId, address: string, reason: string): string {
   return `waiting for ${address} (${reason}): ${doubt}, so make it reachable, or start ${id} without that address`
 }
 
-function refusalText({ nodeId: id, clusterId, rank }: ClusterClaim, address: string, rival: ClusterClaim): OptionText {
+function refusalText(
+  { nodeId: id, clusterId, rank }: ClusterClaim,
+  address: string,
+  rival: ClusterClaim,
+  predecessors: readonly string[]
+): OptionText {
   if (rival.clusterId === clusterId)
     return optionText`${id} already runs at ${address}, on a copy of this data directory: to add a node, give it its own --id and an empty --data-dir`
+  if (predecessors.includes(rival.clusterId)) return oldMembersText(id, rival.clusterId, address)
   const finding = `the data directory belongs to cluster ${clusterId}, whose only member is ${id}, but ${address} belongs to cluster ${rival.clusterId}`
   const remedy = optionText`to join that cluster, start ${id} with an empty --data-dir`
   if (rank === claimRank.blank) return optionText`${finding}: ${remedy}; nothing was ever stored in this one`
-  return optionText`${finding}: ${remedy}; to use the data of ${id}, stop the other node, or start ${id} without that address`
+  return optionText`${finding}: to use the data of ${id}, stop the other node, or start ${id} without that address; ${remedy}`
 }

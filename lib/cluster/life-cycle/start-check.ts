@@ -20,6 +20,7 @@ interface StartCheckParts {
   readonly env: Env
   readonly options: DiscoveryOptions
   readonly addresses: NamedAddresses
+  readonly predecessors: readonly string[]
   readonly signal: AbortSignal
   readonly ask: (address: string) => Promise<AddressAnswer>
   /** Resolves when other nodes get a claim of this rank as their answer. */
@@ -66,7 +67,7 @@ export async function checkLoneStart(storage: OpenedStorage, parts: StartCheckPa
     signal.throwIfAborted()
     const answers = new Map(others().map(address => [address, poll(address, parts.ask)]))
     if (dnsCluster !== null) answers.set(dnsCluster.host, poll(dnsCluster.host, askDns))
-    const decision = decideStart(own, answers, askedMs)
+    const decision = decideStart(own, answers, askedMs, parts.predecessors)
     if (decision.kind === 'serve') return
     if (decision.kind === 'refuse') throw optionError(decision.text, text => new OpenError('foreign-cluster', text))
     if (decision.kind === 'wait') parts.waits(decision.reason)

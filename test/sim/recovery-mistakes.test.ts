@@ -1,0 +1,73 @@
+// One node of a cluster is recovered, and then old members start again on their old directories.
+import { t } from 'tap'
+import { toPromise } from '../../lib/base/process/to-promise.ts'
+import { fillMember } from '../../lib/offline/new-cluster.ts'
+import { piecesOf } from '../../lib/offline/replay-log.ts'
+import type { SimNode, SimNodeParts } from '../../lib/sim/node/sim-node.ts'
+import type { SnapshotSource } from '../../lib/storage/snapshot.ts'
+import { freshSeeds } from '../helpers/daily.ts'
+import { stateDiskOf } from '../helpers/sim/backups/backed-up-node.ts'
+import { clusterOf, isReady, StartMistakes } from '../helpers/sim/start-mistakes.ts'
+
+/** Ends all nodes, and lets the survivor begin a new cluster with its state. */
+async function recover(site: StartMistakes, survivor: SimNode): Promise<void> {
+  const { replicatedMachine, node } = survivor.runtime!
+  const pieces: Uint8Array[] = []
+  const index = await site.call(survivor, async () => {
+    const source = await toPromise<SnapshotSource | null>(done => replicatedMachine.snapshot(done, node.applied))
+    for await (const piece of piecesOf(source!)) pieces.push(piece)
+    source!.close()
+    return source!.last.index
+  })
+  async function* snapshot(): AsyncGenerator<Uint8Array> {
+    yield* pieces
+  }
+  const content = {
+    snapshot: snapshot(),
+    origin: { cluster: clusterOf(survivor)!, index, replaces: [clusterOf(survivor)!] }
+  }
+  const backup: SimNodeParts['backup'] = (_, env) => ({
+    ephemeral: null,
+    runParts: disk => ({
+      beginLog: async (cluster, level) => (await fillMember(stateDiskOf(disk, env), level, cluster, content)).tail
+    }),
+    halt: () => {},
+    stop: async () => null
+  })
+  for (const each of site.nodes) each.crash('killed')
+  site.wipe(survivor)
+  survivor.parts = { ...survivor.parts, backup }
+  await site.serve(survivor)
+}
+
+for (const seed of freshSeeds(6)) {
+  t.test(`a recovered node advises to stop the old members, and keeps its data: seed ${seed}`, async t => {
+    const site = new StartMistakes(seed)
+    const random = site.cluster.world.random('operator')
+    for (const node of site.nodes) site.start(node, site.byList)
+    await site.until('the cluster is ready', () => site.nodes.every(isReady))
+    await site.pass(1_000)
+    const survivor = site.nodes[random.below(3)]!
+    const old = site.nodes.filter(node => node !== survivor).slice(random.below(2))
+    await recover(site, survivor)
+    const hasList = seed % 2 === 0
+    const options = hasList ? site.byList : { join: old.map(({ parts }) => parts.address) }
+    await site.serve(survivor, options)
+    await site.call(survivor, db => db.put('key', 'since the recovery'))
+
+    const advice = /^n\d was recovered or restored from cluster \w+, which still runs at .*: stop all old members/
+    const hasRefused = (): boolean => advice.test(survivor.exitReason?.message ?? '')
+    for (const node of old) site.start(node, site.byList)
+    await site.until(
+      'the node reports them',
+      hasList ? () => site.warnings.some(line => advice.test(line)) : hasRefused
+    )
+    site.start(survivor, options)
+    await site.until('the node refuses to restart', hasRefused)
+    for (const node of old) t.equal(node.exitReason, null, 'only an operator stops an old member')
+
+    for (const node of old) node.crash('killed')
+    await site.serve(survivor, options)
+    t.match(await site.call(survivor, db => db.get('key')), { value: 'since the recovery' })
+  })
+}
