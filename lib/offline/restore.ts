@@ -13,7 +13,7 @@ import type { SnapshotSource } from '../storage/snapshot.ts'
 import { readBackup } from './backup-file.ts'
 import { checkState } from './check-state.ts'
 import { type MemberFacts, membersOf } from './inspect.ts'
-import { createClusterFromState, type InitialMember, type NewCluster, requireEmptyDirectory } from './new-cluster.ts'
+import { createClusterWith, type InitialMember, type NewCluster } from './new-cluster.ts'
 import { restoreState, stateIn, stateMachineOf } from './state-directory.ts'
 import { withTemporaryDirectory } from './temporary-directory.ts'
 
@@ -109,17 +109,18 @@ interface RestoreOptions extends RestoredMember {
  * once; a member that is lost later is replaced, since a second directory with its name would not know what the first
  * has acknowledged.
  */
-export async function restoreBackup(options: RestoreOptions): Promise<NewCluster> {
+export function restoreBackup(options: RestoreOptions): Promise<NewCluster> {
   const { file, keys, id, directory, withoutUsers = false, isCopy = false } = options
-  await requireEmptyDirectory(directory)
-  const { header, fingerprint, snapshot } = await readBackup(file, keys)
-  return createClusterFromState({
-    directory,
-    id,
-    initialMembers: membersFrom(fingerprint, options),
-    snapshot: snapshot(),
-    origin: { cluster: header.clusterId, index: header.last.index, replaces: isCopy ? [] : [header.clusterId] },
-    users: withoutUsers ? 'removed' : 'kept'
+  return createClusterWith(directory, async () => {
+    // A large file takes long to read. By now an interruption leaves a trace, which keeps a node from starting empty.
+    const { header, fingerprint, snapshot } = await readBackup(file, keys)
+    return {
+      id,
+      initialMembers: membersFrom(fingerprint, options),
+      snapshot: snapshot(),
+      origin: { cluster: header.clusterId, index: header.last.index, replaces: isCopy ? [] : [header.clusterId] },
+      users: withoutUsers ? 'removed' : 'kept'
+    }
   })
 }
 

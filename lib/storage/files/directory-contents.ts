@@ -3,7 +3,7 @@
 // A node may share its directory with other programs, but it overwrites or deletes files of certain names. So the first
 // use of a directory is refused if such a file exists, unless an interrupted start or an earlier node has left it.
 import { closeSync, existsSync, openSync, readdirSync, readSync, statSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { isDescriptorShortage } from '../../base/errors/error-causes.ts'
 import { isStateDirectoryName } from '../log/base-record.ts'
 import { slotPageBytes } from '../log/metadata/file-slots.ts'
@@ -54,6 +54,21 @@ export function findForeignFile(dataDir: string): string | undefined {
   }
   const [name, nameInLog] = [namesIn(dataDir).find(isForeign), namesIn(log).find(isForeignInLog)]
   return name === undefined ? nameInLog && join(log, nameInLog) : join(dataDir, name)
+}
+
+/** Where a restore or recovery builds a data directory that exists, and one that does not. Its process id follows. */
+export function partialPrefixesOf(dataDir: string): [inside: string, beside: string] {
+  return [resolve(dataDir, 'making-'), `${resolve(dataDir)}.making-`]
+}
+
+/** The path of a running or interrupted restore or recovery; undefined for none, and if the directory has a member. */
+export function findUnfinishedRestore(dataDir: string): string | undefined {
+  const [found] = partialPrefixesOf(dataDir).flatMap(prefix =>
+    namesIn(dirname(prefix))
+      .filter(name => /^(.*-)\d+$/.exec(name)?.[1] === basename(prefix))
+      .map(name => join(dirname(prefix), name))
+  )
+  return found !== undefined && memberIn(dataDir) === null ? found : undefined
 }
 
 function slotsIn(dataDir: string): SlotContent[] {
