@@ -1,5 +1,6 @@
 // Explains startup errors that different options or permissions would fix. A message names only what the system has
 // reported: the failed call shows whether the address or the data directory is at fault.
+import { ownerAdvice } from '../base/errors/error-causes.ts'
 import { StrettoError } from '../base/errors/errors.ts'
 import { type OptionText, optionError, optionText } from '../base/errors/option-text.ts'
 import { errorText, systemErrorCode, UsageError } from '../base/errors/usage-error.ts'
@@ -51,5 +52,5 @@ function explain(
   if (code === 'ENOTFOUND') return optionText`no address was found for the name ${listen.host}: ${remedy}`
   if (!unusablePath.has(code)) return null
   if (error.syscall === 'listen') return optionText`cannot listen on ${address} (${errorText(error)}): ${remedy}`
-  return optionText`cannot write to ${dataDir} (${errorText(error)}): correct that, or choose another --data-dir`
+  return optionText`cannot write to ${dataDir} (${errorText(error)}): correct that, or choose another --data-dir${ownerAdvice(error)}`
 }

@@ -8,6 +8,7 @@ import { usageError } from '../../lib/base/errors/usage-error.ts'
 import { StrettoError, startStore, UsageError } from '../../lib/embedded/embed.ts'
 import { asProperty } from '../../lib/embedded/read-options.ts'
 import { startErrorOf } from '../../lib/options/start-error.ts'
+import { toOpenError } from '../../lib/storage/log/errors.ts'
 
 const failureOf = (options: Parameters<typeof startStore>[0]): Promise<unknown> =>
   startStore({ listen: '127.0.0.1:0', ballast: '0', startTimeout: 0, ...options }).then(
@@ -77,4 +78,12 @@ t.test('an error of the system is explained by the call that has failed', async 
   t.match(explain('EACCES', 'mkdir'), { code: 'EACCES', message: /^cannot write to \/d \(EACCES\)/ })
   t.match(explain('ENOTFOUND', 'getaddrinfo'), { message: /^no address was found for the name db: / })
   t.equal(explain('EMFILE', 'open'), null)
+})
+
+t.test('files that the user of the node may not open lead to chown', async t => {
+  const denied = Object.assign(new Error("EACCES: permission denied, scandir '/d'"), { code: 'EACCES' })
+  const ofLevel = new Error('failed to open', { cause: new Error('IO error: /d/log/CURRENT: Permission denied') })
+  t.match(startErrorOf(denied, { listen: { host: 'db', port: 80 }, dataDir: '/d' }), { message: /chown -R$/ })
+  for (const error of [denied, ofLevel]) t.match(toOpenError('the log', error), { fault: 'io', message: /chown -R$/ })
+  t.notMatch(toOpenError('the log', new Error('EIO: i/o error, read')).message, 'chown')
 })

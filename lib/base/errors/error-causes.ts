@@ -52,3 +52,9 @@ export function isDescriptorShortage(error: unknown): boolean {
       code === 'EMFILE' || code === 'ENFILE' || shortageCode.test(message) || shortageText.test(message)
   )
 }
+
+/** What to append to an error about a data directory; empty unless access is denied. LevelDB reports only the text. */
+export function ownerAdvice(error: unknown): string {
+  if (!causesOf(error).some(({ message }) => /: permission denied(,|$)/i.test(message))) return ''
+  return "; if a run as root has left files there, give the data directory back to the node's user with chown -R"
+}

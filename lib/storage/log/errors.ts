@@ -1,6 +1,6 @@
 // Errors from opening a data directory and from failed writes, each as one line that the server can print.
 import type { Done, Env } from '../../base/env.ts'
-import { isDiskFull } from '../../base/errors/error-causes.ts'
+import { isDiskFull, ownerAdvice } from '../../base/errors/error-causes.ts'
 import { isError, StrettoError } from '../../base/errors/errors.ts'
 
 /**
@@ -62,7 +62,7 @@ export function toOpenError(what: string, error: Error): OpenError {
   if (code === 'LEVEL_IO_ERROR' && /no such file or directory/i.test(reasonOf(error))) {
     return new OpenError('corrupt', `a part of ${what} is missing: ${reasonOf(error)}: ${advice}`, error)
   }
-  return new OpenError('io', `${what} cannot be opened: ${reasonOf(error)}`, error)
+  return new OpenError('io', `${what} cannot be opened: ${reasonOf(error)}${ownerAdvice(error)}`, error)
 }
 
 /** A node cannot use these files before they are repaired. */
