@@ -50,12 +50,17 @@ interface Sighting {
   readonly isClosed: boolean
 }
 
+/** A former leader has one write of the head in progress at most, but the store may receive a request twice. */
+const lateHeadsMax = 2
+
 /** Observes the signs of life of a backup's owner over time. */
 export class OwnerWatch {
   /** Why the owner was `foreign` at the last call of `observe`; null if it was not. */
   refusal: string | null = null
   /** The machine version that the owner named at that call. A generation that continues its data needs it too. */
   neededVersion = 0
+  /** At that call, the owner had been silent for long enough to count as stopped even without a closed head. */
+  isSilent = false
   readonly #store: ObjectStore
   readonly #env: Pick<Env, 'now'>
   readonly #pace: BackupPace
@@ -69,6 +74,8 @@ export class OwnerWatch {
   #seenAt = 0
   #stoppedAt = 0
   #hasSeenLife = false
+  /** How often the sign of life has changed between two observations that followed each other without a gap. */
+  #changes = 0
 
   constructor(store: ObjectStore, env: Pick<Env, 'now'>, pace: BackupPace, terms: WatchTerms = {}) {
     this.#terms = terms
@@ -80,6 +87,11 @@ export class OwnerWatch {
   /** The owner has written since this watch began. */
   get hasSeenLife(): boolean {
     return this.#hasSeenLife
+  }
+
+  /** The owner has written more often than the delayed requests of a stopped one can explain. */
+  get hasSeenSteadyLife(): boolean {
+    return this.#changes > lateHeadsMax
   }
 
   /** The owner had closed its generation at the last call of `observe`. */
@@ -113,7 +125,9 @@ export class OwnerWatch {
     // After a long gap between two answers, the store may have been down, so the silence is counted from the start
     // again. An ephemeral observer allows a longer gap, because a small ephemeral cluster stops serving without the
     // store.
-    if (isNew || hasChanged || now - this.#seenAt > (isEphemeral ? 2 : 1) * headMs) this.#silentSince = now
+    const hasGap = now - this.#seenAt > (isEphemeral ? 2 : 1) * headMs
+    if (isNew || hasChanged || hasGap) this.#silentSince = now
+    this.#changes = isNew ? 0 : this.#changes + Number(hasChanged && !hasGap)
     if (isNew || this.#state !== 'stopped') this.#stoppedAt = now
     this.#owner = owner
     this.#last = sighting
@@ -122,8 +136,9 @@ export class OwnerWatch {
     const wanted = this.#hasSeenLife && !isIsolated ? silenceOnceSeen : isReplaced ? silenceIfReplaced : silence
     this.refusal = claimant === undefined ? null : claimRefusal(this.#store.url, generation, sighting.head, claimant)
     this.neededVersion = neededVersion(generation, sighting.head)
+    this.isSilent = askedAt - this.#silentSince >= wanted * headMs
     if (this.refusal !== null) this.#state = 'foreign'
-    else if (sighting.isClosed || askedAt - this.#silentSince >= wanted * headMs) this.#state = 'stopped'
+    else if (sighting.isClosed || this.isSilent) this.#state = 'stopped'
     else this.#state = this.#hasSeenLife ? 'running' : 'unknown'
     return this.#state
   }

@@ -94,6 +94,8 @@ export interface BackupHead extends MachineMark {
   readonly restorable: Restorable | null
   /** The fingerprints of the owner's peer secrets (`secret-fingerprints.ts`). Absent: anyone may take the backup. */
   readonly secrets?: readonly string[] | undefined
+  /** Where the members of the owner run. Ephemeral clusters, and releases up to 0.10.0, do not write it. */
+  readonly addresses?: readonly string[] | undefined
   /** The machine version that is active, or about to be. Releases before 0.5.0 do not write it. */
   readonly machineVersion?: number | undefined
 }
@@ -438,8 +440,8 @@ function isRestoreMark(fields: Fields): fields is Fields & RestoreMark {
 }
 
 function isHead(fields: Fields): fields is Fields & BackupHead {
-  const { nonce, isClosed, revision, promised, restorable, secrets = [], machineVersion = 0 } = fields
-  if (!Array.isArray(secrets) || !isCount(machineVersion)) return false
+  const { nonce, isClosed, revision, promised, restorable, secrets = [], addresses = [], machineVersion = 0 } = fields
+  if (!Array.isArray(secrets) || !Array.isArray(addresses) || !isCount(machineVersion)) return false
   const { index, chain, time, stateIndex } = Object(restorable) as Fields
   const isPosition = [index, time, stateIndex].every(isCount) && (chain === null || isCount(chain))
   return (

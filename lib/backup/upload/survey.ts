@@ -7,13 +7,14 @@
 // is lost. It may also miss an object that spans the position, whose records are then harmlessly uploaded again.
 import type { Index } from '../../raft/types.ts'
 import { findNewestState, followLog, listLogs, readLogObject } from '../objects/catalog.ts'
-import { type Generation, neededVersion, type Restorable, readBackupHead } from '../objects/lineage.ts'
+import { type BackupHead, type Generation, neededVersion, type Restorable, readBackupHead } from '../objects/lineage.ts'
 import type { LogObject, ObjectPosition } from '../objects/object-names.ts'
 import { baseOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 /** What a listing of the generation has shown. */
 export interface Survey {
+  readonly head: BackupHead | null
   /** The highest index that was ever reported as restorable. */
   readonly promised: Index
   /** The machine version that the generation names. */
@@ -64,6 +65,7 @@ export async function surveyGeneration(
   const times = [reported, trusted].map(each => (each !== null && each.index <= index ? each.time : 0))
   const end = start && { index, chain, time: Math.max(earliestTimeOf(last), ...times), stateIndex: start.stateIndex }
   return {
+    head,
     promised: head?.promised ?? 0,
     machineVersion: neededVersion(generation, head),
     trusted,

@@ -70,6 +70,8 @@ export class BackedUpNode {
   waitReason = ''
   /** The error that has ended the node. */
   failure: Error | null = null
+  /** The secret by which the backup knows this node from its next start. */
+  peerSecret: Uint8Array | null = null
   readonly warnings: string[] = []
   readonly #shared: BackupWorld
   #process: ProcessRun | null = null
@@ -96,7 +98,7 @@ export class BackedUpNode {
       access: { reading: null, probe: () => Promise.resolve() },
       pace,
       wallTime,
-      options: { keepMs },
+      options: { keepMs, advertise: this.parts.cluster.get(this.parts.id)!, peerSecret: this.peerSecret },
       runtime: () => this.runtime,
       machine: () => this.#machine,
       warn: line => this.#warn(line),

@@ -14,6 +14,7 @@ import type { BackedUpCluster } from './backed-up-cluster.ts'
 import { type BackedUpNode, newDisk } from './backed-up-node.ts'
 import { BackupHistory, type HistoryOptions, invariant } from './backup-history.ts'
 import { allForgeries, changeKey, type Forgery, startAfterForgery, startWithWrongKey } from './key-episodes.ts'
+import { copyDirectory, moveNode } from './mistake-episodes.ts'
 
 export type Episode = keyof typeof episodes
 
@@ -203,6 +204,9 @@ const episodes = {
     await history.until('the trial is refused', () => trial.leader?.uploader!.status.refused === true)
     history.lose(trial)
   },
+
+  copiedDirectory: copyDirectory,
+  move: moveNode,
 
   /** The majority is lost, and the operator creates a cluster from the state of a survivor. */
   async recovery(history) {
