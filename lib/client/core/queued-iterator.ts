@@ -98,10 +98,14 @@ export abstract class QueuedIterator {
     return true
   }
 
+  protected ignoreSignal(): void {
+    if (this.#signal !== null) removeAbortListener(this.#signal, this.#onAbort)
+  }
+
   protected end(): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    if (this.#signal !== null) removeAbortListener(this.#signal, this.#onAbort)
+    this.ignoreSignal()
     this.stop()
   }
 

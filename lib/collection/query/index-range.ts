@@ -30,12 +30,17 @@ export class IndexRangeStream<V> extends PagedIterator<Entry<V>> implements Inde
     super(options.signal ?? null)
     this.#target = target
     this.#selection = selection
-    this.#options = { ...options, signal: this.#ending.signal }
+    this.#options = { ...options }
     this.#remaining = selection.limit || Infinity
   }
 
   get revision(): number | null {
     return this.#previous?.revision ?? null
+  }
+
+  override next(): Promise<never> {
+    if (!this.isEnded && this.#options.signal?.aborted === true) this.aborted()
+    return super.next()
   }
 
   async toArray(): Promise<Entry<V>[]> {
@@ -53,8 +58,11 @@ export class IndexRangeStream<V> extends PagedIterator<Entry<V>> implements Inde
     const target = this.#target
     const selection = { ...this.#selection, limit: Math.min(this.#remaining, recordsPerRequest) }
     this.#isAsking = true
-    const answer = await readAnswer(target, selection, termsOf(target, this.#options), this.#previous)
+    const terms = termsOf(target, { ...this.#options, signal: this.#ending.signal })
+    const answer = await readAnswer(target, selection, terms, this.#previous)
     this.#isAsking = false
+    // A long-lived signal would keep a range in memory that its caller has dropped.
+    this.ignoreSignal()
     if (this.isEnded) return
     this.#previous = answer
     this.#remaining -= answer.count

@@ -1,6 +1,7 @@
 // A range that its caller has dropped is freed, and one that is only slow is not.
 import { getEventListeners } from 'node:events'
 import { t } from 'tap'
+import { createCollection } from '../../../lib/collection/collection.ts'
 import { countReachable } from '../../helpers/collect-garbage.ts'
 import { SimClients } from '../../helpers/sim/sim-clients.ts'
 import { until } from '../../helpers/time/awaited.ts'
@@ -33,4 +34,16 @@ t.test('a collection of garbage ends only the ranges that nobody can read any mo
   // Without the accounts of the client, any scan that is open at the node fails this check.
   await t.resolves(sim.cluster.checkAccountsSettled())
   t.strictSame(getEventListeners(signal, 'abort'), [])
+})
+
+t.test('a signal does not keep an idle range of an index alive, but still ends it', async t => {
+  const sim = await new SimClients(1, 1).awaitBootstrap()
+  const records = createCollection(sim.client().db, 'records/', 'json', { indexes: { rank: ['rank'] } })
+  await sim.end(Promise.all(upTo(1_001).map(rank => records.put(`${rank}`, { rank }))))
+  const aborting = new AbortController()
+  const range = records.by.rank.range({ signal: aborting.signal })
+  await sim.end(range.next())
+  t.strictSame(getEventListeners(aborting.signal, 'abort'), [])
+  aborting.abort()
+  t.equal(await sim.rejection(range.next()), aborting.signal.reason)
 })
