@@ -57,3 +57,12 @@ t.test('after a rollback, while unread changes leave no room for the first page'
   db.internals.session.context.rolledBack()
   t.equal(await sim.end(watch.ready()), rollbackRevision)
 })
+
+t.test('after the loop has taken too little to earn new credit', async t => {
+  const { sim, db } = await start()
+  const puts = [50_000, 230_000, 230_000].map((bytes, at) => db.put(`key ${at}`, 'x'.repeat(bytes)))
+  const { revision } = (await sim.end(Promise.all(puts))).at(-1)!
+  const watch = db.watch({ initial: true })
+  t.equal((await sim.end(watch.next())).value?.changes.length, 1)
+  t.strictSame([await sim.end(watch.ready()), watch.revision], [revision, null])
+})
