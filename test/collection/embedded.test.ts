@@ -32,7 +32,7 @@ void t.test('collections work in an embedded store', async t => {
     t.equal((await items.by.code.get({ code: 2 }))?.keyBytes?.buffer.byteLength, 1, 'a key owns its memory')
     await t.rejects(items.by.code.live().next(), /moved away/)
     await store.db.transact(tx => tx.in(items.by.code).count())
-    t.equal(calls, 4)
+    t.equal(calls, 3)
     session.onWatch = undefined
   })
 

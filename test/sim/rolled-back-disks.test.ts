@@ -163,3 +163,34 @@ t.test('a live query reads a record again whose revision now stands for another 
     t.strictSame((await live.next()).value!.entries[0]!.value, { n: 1, text: 'new' })
   })
 )
+
+for (const [kind, successor] of [
+  ['lock', 'lock'],
+  ['lease', 'lock'],
+  ['lease', 'lease']
+]) {
+  t.test(`the repeated release of a ${kind} spares a ${successor} that has got the same lease id`, t =>
+    new Site(1).run(async site => {
+      const { db, other } = site
+      const leaseId = async () => (await other.leases.list().next()).value?.id
+      for (const client of [db, other]) await client.txn().commit()
+      await site.sleep(100)
+      const rollBack = site.snapshot()
+      // Both histories begin with a restart, so that their log entries have the same indexes.
+      rollBack()
+      await site.sleep(5000)
+      const handle = await (kind === 'lock' ? db.lock('l', { ttl: '1h' }) : db.lease({ ttl: '1h' }))
+      const id = await leaseId()
+      site.network.cut('db', 'n1')
+      await handle[Symbol.asyncDispose]()
+      await site.sleep(25_000)
+      rollBack()
+      await site.sleep(5000)
+      await (successor === 'lock' ? other.lock('l', { ttl: '1h' }) : other.lease({ ttl: '2h' }))
+      t.equal(await leaseId(), id)
+      site.network.heal('db', 'n1')
+      await site.sleep(45_000)
+      t.equal(await leaseId(), id)
+    })
+  )
+}

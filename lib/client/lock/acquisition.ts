@@ -14,7 +14,7 @@ import type { CallOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
 import { formatHolder, type Holder, type LockKind, readHolders } from './holder.ts'
 import { LazySignal } from './lazy-signal.ts'
-import { type AutoRenewedLease, letExpire } from './lease.ts'
+import { type AutoRenewedLease, letExpire, type Removal } from './lease.ts'
 import type { AcquireSettings, Held } from './lease-guard.ts'
 import type { Leases } from './leases.ts'
 import type { LockBacklog } from './lock-backlog.ts'
@@ -107,28 +107,35 @@ export class Acquisition {
     return hasCode(error, 'TIMED_OUT', 'UNAVAILABLE', 'SESSION_EXPIRED') || (isRejoining && error.retryable)
   }
 
-  /** Joins the queue in one log entry, and waits there. The lease is revoked unless the attempt succeeds. */
+  /** Joins the queue in one log entry, and waits there. The key is removed unless the attempt succeeds. */
   async #attempt(signal: AbortSignal | undefined): Promise<Held> {
     const { env, leases } = this.#context
-    const { queue, value, ifEmpty } = this.#request
+    const { queue, permits, value, ifEmpty } = this.#request
     const name = (this.#name = await this.#context.newName({ signal }))
     const sentAt = leases.now()
     const ttl = ttlOf(this.#request.ttl)
-    const position = await queue.enter({ name, ttl, value, ifEmpty }, { signal }).catch((error: unknown) => {
+    const unlock: Removal = options => queue.leave(name, options, permits)
+    const abandon = (error: unknown): never => {
       // The key may be in the queue with a lease that no client renews.
-      if (!(error instanceof StrettoError && error.fate === 'not-applied')) void letExpire(queue.leave(name))
+      if (!(error instanceof StrettoError && error.fate === 'not-applied'))
+        void letExpire(leases.remove(unlock, sentAt + ttl))
       throw error
-    })
+    }
+    const position = await queue.enter({ name, ttl, value, ifEmpty }, { signal }).catch(abandon)
     if (position === null) throw await heldError(this.#context)
     const renewalMs = Math.min(ttl, (this.#deadline ?? Infinity) - env.now())
-    const lease = await leases.keep({ id: position.leaseId, ttl }, sentAt, renewalMs).finally(() => this.#beginWait())
+    const lease = await leases
+      .keep({ id: position.leaseId, ttl }, sentAt, renewalMs)
+      .finally(() => this.#beginWait())
+      .catch(abandon)
     this.#lease = lease
-    lease.isOfLock = true
+    lease.removal = unlock
     lease.onEnd(why => this.#attemptEnded.abort(() => lockLostError(why)))
     try {
       const held = await this.#request.acquire(position, lease, this.#attemptEnded)
       if (held === null) throw await heldError(this.#context, lease)
       held.check()
+      lease.heldKey = held.key
       return held
     } catch (error) {
       void letExpire(lease.revoke())
@@ -151,7 +158,7 @@ export class Acquisition {
 
   /**
    * Removes the key of the last attempt, which would block the queue because no lease expires during an outage. Only
-   * then may the next key be sent, so a call never has two. It deletes by name, because the lease may be unknown.
+   * then may the next key be sent, so a call never has two.
    */
   async #leave(): Promise<void> {
     const { env, client, leases } = this.#context
@@ -163,8 +170,7 @@ export class Acquisition {
     addAbortListener(leases.closing, onClose)
     try {
       await new Delay(client, env.now() + env.random(rejoinDelayMsMax)).begin(signal)
-      await queue.leave(this.#name, { signal })
-      await permits?.leave(this.#name, { signal })
+      await queue.leave(this.#name, { signal }, permits)
       this.#lease = null
     } finally {
       removeAbortListener(leases.closing, onClose)

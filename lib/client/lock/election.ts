@@ -64,8 +64,8 @@ export class Election<V, In = V> {
    */
   async resign(): Promise<void> {
     const held = this.#held
-    this.#held = null
     await held?.release()
+    if (this.#held === held) this.#held = null
   }
 
   /**

@@ -26,10 +26,13 @@ export interface Lease extends AsyncDisposable {
    */
   revoke(options?: WriteOptions): Promise<void>
   /**
-   * Revokes the lease. If that fails, or takes longer than a second, the lease expires its ttl after the last renewal.
+   * Revokes the lease. If that fails, or takes longer than a second, the client keeps trying until it closes.
    */
   [Symbol.asyncDispose](): Promise<void>
 }
+
+/** One attempt to remove a lease, or the key of a lock. It succeeds if that is gone already. */
+export type Removal = (options: WriteOptions) => Promise<void>
 
 /** Renews the lease. */
 export interface LeaseKeeper {
@@ -51,10 +54,10 @@ const marginShare = 0.1
 export class AutoRenewedLease implements Lease {
   readonly id: number
   readonly ttl: number
-  /**
-   * True for the lease of a lock. A closing client revokes it, so that the next client need not wait until it expires.
-   */
-  isOfLock = false
+  /** A lock sets it from the start, to the deletion of its key. Other leases get one when they are revoked. */
+  removal: Removal | undefined
+  /** The key of the lock, once that is held. */
+  heldKey: Uint8Array | undefined
   /** It has ended after its time had passed. A lease that ends earlier was revoked, or its client was closed. */
   hasRunOut = false
   readonly #keeper: LeaseKeeper
@@ -134,7 +137,7 @@ const revocationMsMax = 1_000
 
 /**
  * Works like `letExpire`, but waits only briefly, so that the result of finished work is not held up by an unreachable
- * cluster. The revocation continues until its timeout.
+ * cluster. The revocation continues in the background.
  */
 export function letExpireSoon(revocation: Promise<void>, env: Pick<Env, 'after'>): Promise<void> {
   return new Promise((resolve, reject) => {

@@ -40,6 +40,7 @@ class Harness {
     const env = { ...this.time.env('client'), sleptMs: () => this.sleptMs }
     const session = {
       attempt: async <T>(call: () => Promise<T>) => await call(),
+      continueCall: async <T>(step: () => Promise<T>) => await step(),
       deadline: () => env.now() + 5_000,
       sendWrite: (writing: Writing, options: { readonly timeout?: number | string }) =>
         this.#send(writing, options, false),

@@ -173,22 +173,22 @@ void t.test('an error in the function ends the transaction, and nothing is writt
   t.match(await sim.rejection(stuck), { message: 'given up' })
 })
 
-void t.test('a change that waits for its turn ends when the client is closed', async t => {
+void t.test('close waits for a hung change only until its deadline, and the one behind it finishes', async t => {
   const sim = await new SimClients(8).awaitBootstrap()
   const [one, two] = (await sim.clients(2)) as [SimClient, SimClient]
   let runs = 0
   const change = async (): Promise<string> => {
     // Both fail once. Then the first one never returns, and the second one waits for it.
-    if (++runs > 2) await new Promise(() => {})
-    await two.db.put('k', String(runs))
+    if (++runs === 3) await new Promise(() => {})
+    if (runs < 3) await two.db.put('k', String(runs))
     return 'changed'
   }
   const calls = Promise.race([one.db.update('k', change), one.db.update('k', change)])
   calls.catch(() => {})
   await sim.rest(100)
   t.equal(runs, 3)
-  await sim.end(one.db.close())
-  t.match(await sim.rejection(calls), { code: 'STOPPED', fate: 'not-applied' })
+  await sim.end(one.db.close(), 10_500)
+  t.match(await sim.end(calls), { value: 'changed' })
 })
 
 void t.test('an update keeps the lease of its key, and retries if the lease has ended', async t => {

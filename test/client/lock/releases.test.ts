@@ -1,0 +1,90 @@
+// What its owner gives up is freed, also after an outage, and after work that has changed its key. In virtual time.
+import { mock } from 'node:test'
+import { t } from 'tap'
+import type { Held } from '../../../lib/client/client.ts'
+import { reportedMistakes } from '../../../lib/client/mistakes/warning.ts'
+import { SimClients } from '../../helpers/sim/sim-clients.ts'
+
+async function start() {
+  const sim = await new SimClients(1, 1).awaitBootstrap()
+  return { sim, db: sim.client().db, node: sim.cluster.nodes[0]! }
+}
+
+const ttl = '1m'
+
+t.test('a release outlasts an outage that is longer than the ttl', async t => {
+  const { sim, db, node } = await start()
+  const held = await sim.end(
+    Promise.all([db.lock('l', { ttl }), db.semaphore('s', 1).acquire({ ttl }), db.election('e').campaign('', { ttl })])
+  )
+  const lease = await sim.end(db.lease({ ttl }))
+  await sim.end(db.put('k', '', { lease }))
+  node.crash('power')
+  t.match(await sim.rejection(Promise.all([lease.revoke(), ...held.map(each => each.release())])), {
+    code: 'TIMED_OUT'
+  })
+  await sim.rest(90_000)
+  node.start()
+  await sim.rest(10_000)
+  t.equal(await sim.end(db.count()), 0)
+  t.equal((await sim.end(db.leases.list().next())).done, true)
+})
+
+t.test('a call that fails after its key was stored holds nothing', async t => {
+  const { sim, db, node } = await start()
+  const { memoryNetwork } = sim.cluster
+  const { db: caller, name } = sim.client()
+  await sim.end(caller.delete('k'))
+  memoryNetwork.cut(node.id, name)
+  t.match(await sim.rejection(caller.lock('l', { ttl: '1h' })), { code: 'TIMED_OUT' })
+  await sim.rest(30_000)
+  t.equal(await sim.end(db.count()), 1)
+  memoryNetwork.heal(node.id, name)
+  await sim.rest(15_000)
+  t.equal(await sim.end(db.count()), 0)
+})
+
+t.test('close repeats a failed release, but waits no longer than its timeout', async t => {
+  const { sim, db, node } = await start()
+  const lock = await sim.end(db.lock('l', { ttl }))
+  await sim.rejection(lock.release({ signal: AbortSignal.abort() }))
+  await sim.end(db.close())
+  const next = sim.client().db
+  await sim.end(next.lock('l', { ttl, wait: 0 }))
+  node.crash('power')
+  await t.resolves(sim.end(next.close(), 11_000))
+})
+
+t.test('close lets calls of several steps finish under their lock, and refuses new ones', async t => {
+  const { sim, db: other } = await start()
+  const calls: ((db: typeof other, fencing: Held) => Promise<unknown>)[] = [
+    (db, fencing) => Promise.all([1, 2, 3].map(() => db.update('k', value => `${value}+`, { fencing }))),
+    db => db.transact(async tx => tx.put('k', `${(await tx.get('k'))?.value}!`)),
+    db => db.touch('k', { ttl: '1h' }),
+    db => db.page({ limit: 1 })
+  ]
+  await sim.end(other.put('k', '', { ttl }))
+  for (const call of calls) {
+    const { db } = sim.client()
+    const pending = call(db, await sim.end(db.lock('l', { wait: 0 })))
+    await sim.end(Promise.all([pending, db.close(), t.rejects(db.get('k'), { code: 'STOPPED' })]), 2000)
+  }
+  t.equal((await sim.end(other.get('k')))?.value, '+++!')
+})
+
+t.test('a lock whose key was rewritten is released, and one whose key was deleted is lost', async t => {
+  const { sim, db } = await start()
+  await sim.end(db.withLock('l', lock => db.put(lock.key, '')))
+  t.equal(await sim.end(db.count()), 0)
+  const stores = [db.sub('a/', 'utf8'), db.namespace('b/'), db.sub('c/', 'utf8')]
+  const locks = await sim.end(Promise.all(stores.map(store => store.lock('l'))))
+  reportedMistakes.clear()
+  const warn = mock.method(process, 'emitWarning', () => {}).mock
+  t.teardown(() => warn.restore())
+  await sim.end(Promise.all(stores.map(store => store.deleteRange({ prefix: '' }))))
+  t.match(warn.calls[0]?.arguments[0], /has deleted a lock.*db\.sub/)
+  t.strictSame(
+    locks.map(({ signal }) => signal.aborted),
+    [false, true, false]
+  )
+})
