@@ -96,3 +96,41 @@ void t.test('the workers of ephemeral nodes stop within 18 s, whenever the clust
     await t.resolves(q.sim.end(stopped, 18_100 - ms))
   }
 })
+
+void t.test('handlers that await stop wait only for the other jobs, and complete their own', async t => {
+  for (const [timeout, waiting] of [
+    [30_000, 0],
+    [1000, 1]
+  ] as const) {
+    const q = await SimQueue.start(t)
+    for (const data of ['slow', 'stops', 'stops']) await q.sim.end(q.queue.add(data))
+    let stopped = 0
+    const shutDown = async (): Promise<void> => worker.stop({ timeout, awaitOthers: true })
+    const { worker } = q.work(
+      async (job, { sleep }) => {
+        if (job.data === 'slow') return await sleep(3000)
+        await sleep(500)
+        await Promise.race([shutDown(), never])
+        stopped++
+      },
+      { concurrency: 3 }
+    )
+    await q.untilStarted(3)
+    await q.sim.rest(1000)
+    t.equal(stopped, 0)
+    await q.sim.rest(3000)
+    t.equal(stopped, 2)
+    t.same(await q.sim.end(q.queue.counts()), { ...noJobs, waiting })
+  }
+})
+
+void t.test('a stop that a handler only begins waits for that handler too', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add('x'))
+  const { worker, client } = q.work(async (_, { sleep }): Promise<void> => {
+    void worker.stop().then(() => client.db.close())
+    await sleep(1000)
+  })
+  await q.sim.rest(3000)
+  t.same(await q.sim.end(q.queue.counts()), noJobs)
+})

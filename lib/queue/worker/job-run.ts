@@ -2,6 +2,7 @@
 import { checkFunction, type Duration, parseMs, rejectUnknownOptions } from '../../base/arguments.ts'
 import { hasCode, refuseInput, StrettoError } from '../../base/errors/errors.ts'
 import { textOfThrown } from '../../base/errors/message-text.ts'
+import { PendingCall } from '../../client/core/call.ts'
 import { LazySignal } from '../../client/lock/lazy-signal.ts'
 import { checkArgumentsOf } from '../../client/mistakes/ignored-arguments.ts'
 import { type CallOptions, knownOptions } from '../../client/options.ts'
@@ -14,6 +15,7 @@ import { type JobTransaction, parseDelay } from '../queue-options.ts'
 import { resultWrites } from '../store/job-result.ts'
 import type { JobClaim, Registration } from '../store/job-table.ts'
 import { completeClaim, StagedJobs } from '../store/staged-jobs.ts'
+import { awaitAs } from './awaiting-functions.ts'
 import { type AttemptOutcome, decideRelease, type Release, spareMsOf, storeRelease } from './release.ts'
 import { Wakeup } from './wakeup.ts'
 import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
@@ -71,6 +73,8 @@ interface Success {
   readonly result: readonly KeyWrite[]
 }
 
+let runCount = 0
+
 /**
  * One claimed job, from the call of its handler to its outcome in the store.
  * @internal
@@ -78,6 +82,10 @@ interface Success {
 export class JobRun {
   readonly registration: Registration
   readonly claim: JobClaim
+  /** Names the function that awaits the handler. No other run has it. */
+  readonly name = `job${++runCount}`
+  /** Settles when the handler awaits `worker.stop`. */
+  readonly awaitsStop = new PendingCall()
   readonly #context: WorkerContext
   readonly #waitsForRoom: () => number
   readonly #signal = new LazySignal()
@@ -198,7 +206,7 @@ export class JobRun {
         this.#postponedTo = this.#context.jobs.now() + parseDelay(delay, 'delay')
       }
     }
-    const result = await handler(checkArgumentsOf('job', job, { complete: 2, postpone: 1 }))
+    const result = await awaitAs(this.name, () => handler(checkArgumentsOf('job', job, { complete: 2, postpone: 1 })))
     // If `job.complete` has failed, the attempt must fail even if the handler has caught the error. Otherwise the job
     // would be completed without the handler's writes.
     await this.#completion
