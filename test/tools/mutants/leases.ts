@@ -65,8 +65,8 @@ export const leases: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/client/lock/leases.ts',
-        find: 'await this.revoke(lease, options)\n',
-        replace: 'await new Promise(() => this.revoke(lease, options))\n'
+        find: 'await removal(options)\n',
+        replace: 'await new Promise(() => removal(options))\n'
       }
     ],
     by: { faults: ['delay'] }
