@@ -71,3 +71,14 @@ for (const seed of freshSeeds(6)) {
     t.match(await site.call(survivor, db => db.get('key')), { value: 'since the recovery' })
   })
 }
+
+t.test('a node that was not restored does not advise a restore beside an empty one', async t => {
+  const site = new StartMistakes(1, 2)
+  for (const node of site.nodes) site.start(node, site.byList)
+  await site.until('a founder has its cluster', () => site.nodes.some(clusterOf))
+  const [first, other] = [site.nodes.find(clusterOf)!, site.nodes.find(node => !clusterOf(node))!]
+  site.wipe(other)
+  site.start(other, site.byList)
+  await site.until('the refusal', () => site.warnings.some(line => line.includes('this address belongs to')))
+  t.strictSame(first.supervisor!.readiness().reasons, ['no leader is known'])
+})

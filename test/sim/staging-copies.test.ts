@@ -51,6 +51,23 @@ function checkReferrals(site: StartMistakes, copies: readonly SimNode[]): void {
   for (const { address } of named) assert(!site.nodes.map(addressOf).includes(address), `a copy names ${address}`)
 }
 
+/** A leader of an earlier release leaves a missing member at the address of its original. */
+async function restartHalfMoved(site: StartMistakes, copies: readonly SimNode[], original: SimNode): Promise<void> {
+  await site.pass(3_000)
+  const leader = copies.find(({ node }) => node?.raft.status.role === 'leader')!.node!
+  const { membership } = leader.raft.status
+  const address = addressOf(original)
+  const members = membership.members.map(member => (member.id === original.id ? { ...member, address } : member))
+  leader.changeMembership({ ...membership, members }, assert.ifError)
+  await site.until('the old address is stored', () => copies.every(copy => loggedAddresses(copy)?.includes(address)))
+  await site.pass(500)
+  for (const copy of copies) copy.crash('killed')
+  // The first one is without a leader for so long that it asks the other members.
+  copies[0]!.start()
+  await site.pass(5_000)
+  for (const copy of copies.slice(1)) copy.start()
+}
+
 /** Staging has a list of its own. Its nodes start and restart in any order, and one may be missing or empty. */
 async function startWithList(seed: number): Promise<void> {
   const { site, random } = await startProduction(seed, [1, 3, 3, 5][seed % 4]!)
@@ -72,7 +89,8 @@ async function startWithList(seed: number): Promise<void> {
   const hasNewAddresses = (copy: SimNode): boolean => loggedAddresses(copy)?.join() === copies.map(addressOf).join()
   await site.until('staging has stored all its addresses', () => started.every(hasNewAddresses))
   if (late !== undefined) {
-    if (random.chance(0.5)) site.wipe(late)
+    if (random.chance(0.3)) site.wipe(late)
+    else await restartHalfMoved(site, started, site.nodes[copies.indexOf(late)]!)
     await site.serve(late, { cluster })
   }
   assert.equal((await site.call(site.nodes[0]!, db => db.get('owner')))?.value, 'production')
