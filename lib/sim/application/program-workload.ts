@@ -2,7 +2,7 @@
 import type { SimCluster } from '../cluster.ts'
 import type { SimNode } from '../node/sim-node.ts'
 import { Violation } from '../oracle/violation.ts'
-import { CallTracker, SimulatedCaller, type Workload, type WorkloadParts } from '../workload/workload.ts'
+import { CallTracker, callMsMax, SimulatedCaller, type Workload, type WorkloadParts } from '../workload/workload.ts'
 import { thrownText } from './checks.ts'
 
 /** What a client program gets beside its calls. */
@@ -59,7 +59,7 @@ export abstract class ProgramWorkload implements Workload {
 
   constructor(parts: WorkloadParts, options: ProgramOptions) {
     this.cluster = parts.cluster
-    this.calls = new CallTracker(parts)
+    this.calls = new CallTracker(parts, callMsMax)
     this.#options = options
     this.#callers = Array.from({ length: parts.clients }, (_, at) => new SimulatedCaller(parts.cluster, at + 1))
     this.hosts = this.#callers.map(({ host }) => host)

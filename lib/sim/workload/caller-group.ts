@@ -1,7 +1,7 @@
 // Clients of the built-in workload that repeat a round of calls until the workload stops.
 import { StrettoError } from '../../base/errors/errors.ts'
 import { Client } from '../../client/kv-client.ts'
-import { type CallTracker, callMsMax, SimulatedCaller, type WorkloadParts } from './workload.ts'
+import { type CallTracker, SimulatedCaller, type WorkloadParts } from './workload.ts'
 
 interface GroupOptions<Store> {
   /** Number of the first process. */
@@ -51,6 +51,6 @@ export class CallerGroup<Store extends { close(): Promise<void> }> {
   }
 }
 
-export function connectCaller({ parts, endpoints }: SimulatedCaller): Client {
-  return new Client(parts, endpoints, { timeout: callMsMax })
+export function connectCaller({ parts, endpoints, timeoutMs }: SimulatedCaller): Client {
+  return new Client(parts, endpoints, { timeout: timeoutMs })
 }

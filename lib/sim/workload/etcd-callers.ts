@@ -14,7 +14,7 @@ import type { ProtobufMessage } from '../../etcd/wire/protobuf.ts'
 import type { SimCluster } from '../cluster.ts'
 import { CallerGroup } from './caller-group.ts'
 import { type KvRegisters, type RegisterStore, registers } from './registers.ts'
-import { type CallTracker, callMsMax, type SimulatedCaller, type WorkloadParts } from './workload.ts'
+import { type CallTracker, type SimulatedCaller, type WorkloadParts } from './workload.ts'
 
 const restMsMax = 60
 /** A comparison for an equal mod revision, in the enum values of etcd's protocol. */
@@ -50,8 +50,8 @@ class EtcdStore implements RegisterStore {
   readonly #db: Client<Uint8Array>
   readonly #service: EtcdMethods
 
-  constructor(cluster: SimCluster, { env, parts, endpoints }: SimulatedCaller) {
-    this.#db = new Client(parts, endpoints, { timeout: callMsMax, valueEncoding: 'bytes' })
+  constructor(cluster: SimCluster, { env, parts, endpoints, timeoutMs }: SimulatedCaller) {
+    this.#db = new Client(parts, endpoints, { timeout: timeoutMs, valueEncoding: 'bytes' })
     // The other facts are not asked for.
     const status = (): NodeFacts => {
       const versions = cluster.running.map(({ replicated }) => replicated?.version ?? 1)
@@ -116,7 +116,7 @@ class EtcdStore implements RegisterStore {
     const endpoint = this.#service[name]!
     assert(!endpoint.isStream, 'a call with one response')
     try {
-      const context = { timeout: callMsMax, signal: new AbortController().signal }
+      const context = { timeout: this.#db.internals.session.timeoutMs, signal: new AbortController().signal }
       const answer = await endpoint.protobuf(request.encode(value), context)
       return response.decode(Buffer.concat(answer).subarray(grpcPrefixBytes))
     } catch (error) {

@@ -5,7 +5,7 @@ import type { LeaseId } from '../../protocol/kv/fields.ts'
 import type { OracleLeases } from '../oracle/leases.ts'
 import { check, Violation } from '../oracle/violation.ts'
 import { CallerGroup, connectCaller } from './caller-group.ts'
-import { type CallTracker, callMsMax, type SimulatedCaller, type WorkloadParts } from './workload.ts'
+import { type CallTracker, type SimulatedCaller, type WorkloadParts } from './workload.ts'
 
 export const holdersMax = 2
 const ttlMsLeast = 1_000
@@ -71,7 +71,7 @@ export class KvLeases {
       )
     }
     while (this.#parts.cluster.world.now < until && !this.group.stopped && !lease.lost.aborted) await caller.sleep(50)
-    await this.#calls.make(caller.process, 'revoke a lease', () => lease.revoke({ timeout: callMsMax }))
+    await this.#calls.make(caller.process, 'revoke a lease', () => lease.revoke({ timeout: caller.timeoutMs }))
   }
 
   #promise(id: number, until: number): void {

@@ -5,14 +5,12 @@ import { holdersMsMax } from '../../client/lock/acquisition.ts'
 import type { Lock } from '../../client/lock/lock.ts'
 import { check } from '../oracle/violation.ts'
 import { CallerGroup, connectCaller } from './caller-group.ts'
-import { type CallTracker, callMsMax, type SimulatedCaller, type WorkloadParts } from './workload.ts'
+import { type CallTracker, type SimulatedCaller, type WorkloadParts } from './workload.ts'
 
 export const contendersMax = 2
 const ttlMsLeast = 1_000
 const ttlMsMax = 2_500
 const waitMsMax = 2_000
-/** The wait begins when the lease of the lock has been granted, and its error names the holder. */
-const lockMsMax = callMsMax + waitMsMax + holdersMsMax
 const restMsMax = 600
 /** The key that all lock holders write. */
 const guarded = 'guarded'
@@ -36,13 +34,15 @@ export class KvLocks {
     const { process, random } = caller
     const ttl = ttlMsLeast + random.below(ttlMsMax - ttlMsLeast)
     const wait = random.below(waitMsMax)
+    // The wait begins when the lease of the lock has been granted, and its error names the holder.
+    const lockMsMax = caller.timeoutMs + waitMsMax + holdersMsMax
     const lock = await this.#calls.make(process, 'acquire a lock', () => db.lock('lock', { ttl, wait }), lockMsMax)
     this.#checkExclusive(lock)
     for (let left = random.below(4); left > 0 && !this.group.stopped; left--) {
       await this.#write(caller, db, lock)
       await caller.sleep(1 + random.below(restMsMax))
     }
-    await this.#calls.make(process, 'release a lock', () => lock.release({ timeout: callMsMax }))
+    await this.#calls.make(process, 'release a lock', () => lock.release({ timeout: caller.timeoutMs }))
     // Another client may hold the lock by now: the cluster must reject this late write.
     if (random.below(2) === 0) await this.#write(caller, db, lock)
   }

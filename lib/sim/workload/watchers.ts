@@ -5,7 +5,7 @@ import type { Batch, WatchOptions } from '../../client/watch/watch-options.ts'
 import { type CheckedWatch, WatchChecker } from '../checks/watch-checker.ts'
 import type { OracleStore } from '../oracle/store.ts'
 import { check } from '../oracle/violation.ts'
-import { type CallTracker, callMsMax, SimulatedCaller, type WorkloadParts } from './workload.ts'
+import { type CallTracker, SimulatedCaller, type WorkloadParts } from './workload.ts'
 
 export const watchersMax = 2
 /** Interval of `progress` batches, and the time limit for catching up after the recovery, milliseconds. */
@@ -68,7 +68,7 @@ export class KvWatchers {
   }
 
   async #runClient(caller: SimulatedCaller): Promise<void> {
-    const db = new Client<string>(caller.parts, caller.endpoints, { timeout: callMsMax })
+    const db = new Client<string>(caller.parts, caller.endpoints, { timeout: caller.timeoutMs })
     let position = 0
     for (;;) position = await this.#follow(caller, db, position)
   }

@@ -82,7 +82,8 @@ async function checkEnd(rig: DistantClient): Promise<void> {
 
 void t.test('after any faults, reads go to a nearest node and writes to the leader, with few dials', async t => {
   const property = fc.asyncProperty(cases, async ([placement, faults]) => {
-    const rig = new DistantClient(placement)
+    // The calls must outlast the hangs.
+    const rig = new DistantClient(placement, { timeout: '1m' })
     for (const fault of faults) await suffer(rig, fault)
     assert.equal(Number(rig.cluster.store.text('faults')), faults.length)
     // A node that hangs between a slow login and its first pong seems far until it is probed again.

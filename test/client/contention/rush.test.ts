@@ -156,7 +156,7 @@ t.test('a call whose first run was too slow for a second one commits if that is 
   let runs = 0
   const call = crowd.db(0).transact(async tx => {
     await raise(tx, 'sold')
-    if (++runs === 1) await Promise.all([crowd.db(1).put('sold', '5'), crowd.sleep(8_000)])
+    if (++runs === 1) await Promise.all([crowd.db(1).put('sold', '5'), crowd.sleep(4_000)])
   })
   await crowd.sim.end(call)
   t.equal(runs, 2)

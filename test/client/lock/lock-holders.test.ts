@@ -57,7 +57,7 @@ void t.test('all holders of a semaphore are known, and an error names three', as
 
 void t.test('clients that describe themselves wait in one queue with those of older versions', async t => {
   const sim = await new SimClients(3).awaitBootstrap()
-  const clients = Array.from({ length: 6 }, (_, at) => sim.client(at % 2 === 0 ? undefined : origin))
+  const clients = Array.from({ length: 6 }, (_, at) => sim.client(at % 2 === 0 ? null : origin))
   for (const [kind, acquire] of kinds) {
     const order: string[] = []
     const first = await sim.end(acquire(clients[0]!.db, 'job'))

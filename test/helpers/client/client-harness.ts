@@ -21,7 +21,7 @@ export class ClientHarness {
       this.cluster.add(net, `n${number}`, `127.0.0.1:700${number}`)
     }
     const env = this.time.env('client')
-    this.parts = { env, net: new MemoryNet(this.network, env, 'client') }
+    this.parts = { env, net: new MemoryNet(this.network, env, 'client'), origin: { host: 'client', pid: 1 } }
   }
 
   get endpoints(): string[] {

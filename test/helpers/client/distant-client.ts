@@ -1,5 +1,6 @@
 // One client of a model cluster whose nodes are at different distances from it, in virtual time.
 import { Client } from '../../../lib/client/kv-client.ts'
+import type { ClientOptions } from '../../../lib/client/options.ts'
 import { withOwnReplica } from '../../../lib/embedded/own-replica.ts'
 import type { ClientNet } from '../../../lib/network/net.ts'
 import { clientFrameKind } from '../../../lib/protocol/client.ts'
@@ -28,7 +29,10 @@ export class DistantClient extends ClientHarness {
   dials = 0
   #balancedDials = 0
 
-  constructor({ roundTripsMs, home = 1, access = 'direct', loginMs = 0, seed = 1 }: Placement) {
+  constructor(
+    { roundTripsMs, home = 1, access = 'direct', loginMs = 0, seed = 1 }: Placement,
+    options?: ClientOptions
+  ) {
     super(roundTripsMs.length, seed)
     const { env } = this.parts
     const { nodes } = this.cluster
@@ -47,8 +51,11 @@ export class DistantClient extends ClientHarness {
     }
     const given = access === 'balancer' ? 'ws://balancer:1' : this.endpoints[home]!
     const isLocal = (address: string): boolean => address.startsWith(given)
-    const parts = access === 'embedded' ? withOwnReplica({ env, net: { dial, isLocal } }) : { env, net: { dial } }
-    this.db = new Client<string>(parts, [given], { timeout: '1m' })
+    const parts =
+      access === 'embedded'
+        ? withOwnReplica({ ...this.parts, net: { dial, isLocal } })
+        : { ...this.parts, net: { dial } }
+    this.db = new Client<string>(parts, [given], options)
     this.time.run(1)
     void this.db.ready()
     this.time.until(() => this.db.clusterId !== null)

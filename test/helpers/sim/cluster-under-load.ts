@@ -64,7 +64,7 @@ export async function comesToRest(t: Test, harness: LoadedCluster): Promise<void
 /** Writes `keys` keys of `bytes` bytes with one more client. */
 export async function fill(cluster: SimCluster, keys: number, bytes: number): Promise<void> {
   const caller = new SimulatedCaller(cluster, 9)
-  const store = new Client(caller.parts, caller.endpoints, { timeout: 60_000 })
+  const store = new Client(caller.parts, caller.endpoints)
   let over = false
   const value = 'x'.repeat(bytes)
   const writes = Array.from({ length: keys }, (_, at) => store.put(`filled ${at}`, value))

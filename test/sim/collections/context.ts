@@ -5,7 +5,7 @@ import type { ClientOptions } from '../../../lib/client/options.ts'
 import type { SimCluster } from '../../../lib/sim/cluster.ts'
 import { OracleStore } from '../../../lib/sim/oracle/store.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
-import { callMsMax, type SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
+import type { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
 
 /** `app` may use all records, and later index them. `guest` may use only those of one customer, and not always. */
 export type User = 'root' | 'app' | 'guest'
@@ -33,8 +33,12 @@ export class RunContext {
     this.#tally.set(feature, (this.#tally.get(feature) ?? 0) + times)
   }
 
-  connect<V = string>({ parts, endpoints }: SimulatedCaller, user: User, options: ClientOptions<V> = {}): Client<V> {
-    return new Client(parts, endpoints, { timeout: callMsMax, token: this.#tokens.get(user), ...options })
+  connect<V = string>(
+    { parts, endpoints, timeoutMs }: SimulatedCaller,
+    user: User,
+    options: ClientOptions<V> = {}
+  ): Client<V> {
+    return new Client(parts, endpoints, { timeout: timeoutMs, token: this.#tokens.get(user), ...options })
   }
 
   async enableUsers({ auth }: Client): Promise<void> {

@@ -18,13 +18,7 @@ import { faultNames } from '../../../lib/sim/faults/schedule.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { runSeed } from '../../../lib/sim/run.ts'
 import { CallerGroup, connectCaller } from '../../../lib/sim/workload/caller-group.ts'
-import {
-  CallTracker,
-  callMsMax,
-  SimulatedCaller,
-  type Workload,
-  type WorkloadParts
-} from '../../../lib/sim/workload/workload.ts'
+import { CallTracker, SimulatedCaller, type Workload, type WorkloadParts } from '../../../lib/sim/workload/workload.ts'
 import { attemptsMax, type ModelJob } from './model.ts'
 import type { Testimony } from './replay.ts'
 import { queuePrefix, Replay, type ReplayedState, type Span, type Work } from './replay.ts'
@@ -178,7 +172,7 @@ class ModelWorkload implements Workload {
     if (this.#finalReads === 1) await this.#compareWithModel(process)
     await close()
     // Reads that the worker has aborted wait at a node without a leader until their deadline.
-    await caller.sleep(callMsMax)
+    await caller.sleep(caller.timeoutMs)
   }
 
   /** `readFinalState` makes all checks. */
@@ -237,7 +231,7 @@ class ModelWorkload implements Workload {
     const skew = isOld ? caller.random.below(skewMsMax) : caller.random.below(2 * hourMs) - hourMs
     const wallClock = (): number => this.#trueTime + skew
     const parts = { ...caller.parts, env: { ...caller.env, wallClock } }
-    const db = new Client<string>(parts, caller.endpoints, { timeout: callMsMax })
+    const db = new Client<string>(parts, caller.endpoints, { timeout: caller.timeoutMs })
     const create = (wantsOld ? this.#earlier?.createQueue : undefined) ?? createQueue
     const queue = create(
       db,
