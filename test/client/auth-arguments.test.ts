@@ -62,8 +62,10 @@ void t.test('an argument of a wrong type is rejected with BAD_REQUEST, and nothi
         for (const value of at < valid.length ? [undefined, null, ...odd] : [null, ...odd]) {
           // Everybody may ask who leads.
           if (name === 'transferLeader' && at === 0 && (value ?? null) === null) continue
-          // A version is a number.
-          if (name === 'activateVersion' && at === 0 && value === 5) continue
+          // A user need not have a password.
+          if (['addUser', 'setPassword'].includes(name) && at === 1 && value === null) continue
+          // Versions and revisions are numbers.
+          if (['activateVersion', 'compact'].includes(name) && at === 0 && value === 5) continue
           const given = [...valid]
           given[at] = value
           const error = await rig.rejection(call[name]!(...given))

@@ -1,13 +1,14 @@
 // The expected log of one node: the end of each block, without its commands.
 import { partitionPoint } from '../../base/structures/binary-search.ts'
 import { type Block, type ChainedLogId, type Index, lastIndexOf, type Membership, type Term } from '../../raft/types.ts'
-import { Violation } from './violation.ts'
+import { notModelled, Violation } from './violation.ts'
 
 /** Indexes of a simulation are below this. */
 const indexesMax = 67_108_864
 
 /** A log id as one number, for the key of a map. */
 export function logIdKey(index: Index, term: Term): number {
+  if (index >= indexesMax) notModelled(`a log with ${index} entries`)
   return term * indexesMax + index
 }
 

@@ -13,7 +13,7 @@ import type {
 import { compareLeaseIds, compareSignedLeaseIds, type LeaseId } from '../../protocol/kv/fields.ts'
 import { latinTextOf } from '../latin-text.ts'
 import type { OracleEntry } from './history.ts'
-import { Violation } from './violation.ts'
+import { notModelled } from './violation.ts'
 
 /** The state before the command. */
 export interface OracleState {
@@ -167,12 +167,16 @@ class StagedState {
         this.#write(key, value, this.#before.leaseOf(key))
         return { length: value.length }
       }
-      default: {
+      case 'increment':
+      case 'min':
+      case 'max': {
         const value = numberAfter(step, entry?.value)
         if (step.op === 'increment' || String(value) !== entry?.value)
           this.#write(key, String(value), this.#before.leaseOf(key))
         return { value }
       }
+      default:
+        return notModelled(`the operation ${JSON.stringify(step satisfies never)}`)
     }
   }
 
@@ -196,8 +200,7 @@ class StagedState {
     const key = latinTextOf(step.key)
     if ((keepsValue || keepsLease) && entry === null) throw new OracleRefusal('CONDITION_FAILED')
     if (leaseId !== 0 && !this.#before.hasLease(leaseId)) throw new OracleRefusal('LEASE_NOT_FOUND')
-    if (ttlMs !== 0 && this.ttlMs !== 0 && ttlMs !== this.ttlMs)
-      throw new Violation('IX1', 'the oracle store does not support several ttls in a transaction')
+    if (ttlMs !== 0 && this.ttlMs !== 0 && ttlMs !== this.ttlMs) notModelled('several ttls in a transaction')
     if (ttlMs !== 0) this.ttlMs = ttlMs
     const lease = keepsLease ? this.#before.leaseOf(key) : ttlMs === 0 ? leaseId : this.#newLeaseId
     this.#write(key, keepsValue ? entry!.value : latinTextOf(step.value), lease)

@@ -1,86 +1,79 @@
-// The expected permissions of users, computed from the log alone. No command changes a key that its user may not write
-// at that position in the log, and no watch reports a key that its user may not read at that revision.
+// The expected users, roles and tokens, computed from the log alone. No command changes a key that its user may not
+// write at that position in the log, and no watch reports a key that its user may not read at that revision.
 
-import { isBytes } from '../../base/bytes.ts'
-import { type AuthChange, access, type Permission, rootRole } from '../../protocol/kv/auth.ts'
+import { endOfTextPrefix } from '../../base/bytes.ts'
+import { type AuthChange, access, rootRole } from '../../protocol/kv/auth.ts'
 import type { Caller } from '../../protocol/record.ts'
 import { latinTextOf } from '../latin-text.ts'
-import { check } from './violation.ts'
+import { grants, type OraclePermission, permissionOf } from './permissions.ts'
+import { OracleRefusal } from './transaction.ts'
+import { check, notModelled } from './violation.ts'
 
 interface OracleUser {
   readonly name: string
   readonly id: number
-  readonly roles: ReadonlySet<string>
+  /** The id of the command that has set the password; 0 without one. */
+  passwordId: number
+  readonly roles: Set<string>
 }
 
-/** The permissions that hold from one change of users to the next. */
-interface OracleRights {
+interface OracleToken {
+  readonly id: number
+  readonly userId: number
+  readonly hash: string
+  readonly expiresAt: number
+  readonly endsWithPassword: boolean
+}
+
+/** What holds from one change to the next. All maps go by name. */
+interface AuthState {
   /** Revision of the store at the change. */
   readonly since: number
-  readonly enabled: boolean
-  readonly users: ReadonlyMap<string, OracleUser>
-  readonly roles: ReadonlyMap<string, readonly Permission[]>
+  enabled: boolean
+  readonly users: Map<string, OracleUser>
+  /** Without the role `root`, which cannot be changed. */
+  readonly roles: Map<string, readonly OraclePermission[]>
+  readonly tokens: Map<string, OracleToken>
+}
+
+interface ChangeContext {
+  /** The id of the user, password or token that the change creates. */
+  readonly id: number
+  readonly time: number
+  readonly caller: Caller | null
 }
 
 /** The users and permissions of the reference model. */
 export class OracleUsers {
-  readonly #history: OracleRights[] = [{ since: 0, enabled: false, users: new Map(), roles: new Map() }]
+  readonly #history: AuthState[] = [{ since: 0, enabled: false, users: new Map(), roles: new Map(), tokens: new Map() }]
 
-  /** Executes a change that the machine has executed. `id`: of a user that it adds. `revision`: of the store. */
-  execute(change: AuthChange, id: number, revision: number): void {
-    const { enabled, users: before, roles: rolesBefore } = this.#now
-    const users = new Map(before)
-    const roles = new Map(rolesBefore)
-    const user = 'name' in change ? users.get(change.name) : undefined
-    let isEnabled = enabled
-    switch (change.verb) {
-      case 'userAdd':
-        users.set(change.name, { name: change.name, id, roles: new Set() })
-        break
-      case 'userDelete':
-        users.delete(change.name)
-        break
-      case 'userGrantRole':
-        users.set(change.name, { ...user!, roles: new Set([...user!.roles, change.role]) })
-        break
-      case 'userRevokeRole':
-        users.set(change.name, { ...user!, roles: new Set([...user!.roles].filter(role => role !== change.role)) })
-        break
-      case 'roleAdd':
-        roles.set(change.name, [])
-        break
-      case 'roleDelete':
-        roles.delete(change.name)
-        break
-      case 'roleGrantPermission':
-        roles.set(change.name, [...roles.get(change.name)!, change.permission].map(copyOf))
-        break
-      case 'enable':
-      case 'disable':
-        isEnabled = change.verb === 'enable'
-        break
-      default:
-    }
-    this.#history.push({ since: revision, enabled: isEnabled, users, roles })
+  /** Executes a change at this revision of the store. @throws OracleRefusal */
+  execute(change: AuthChange, context: ChangeContext, revision: number): void {
+    const state = { ...structuredClone(this.#now), since: revision }
+    endTokens(state, ({ expiresAt }) => expiresAt < context.time)
+    applyChange(state, change, context)
+    refuseUnless(!state.enabled || [...state.users.values()].some(({ roles }) => roles.has(rootRole)))
+    this.#history.push(state)
   }
 
-  /** A command of this user has changed these keys. */
-  changed(caller: Caller | null, keys: readonly string[]): void {
-    const rights = this.#now
-    if (!rights.enabled || caller?.user === 0) return
-    const user = [...rights.users.values()].find(({ id }) => id === caller?.user)
-    for (const key of keys) {
-      check(user !== undefined && allows(rights, user, access.write, key), 'IR1', () => {
-        return `${user?.name ?? 'an unknown user'} has changed ${key} without permission to write it`
-      })
-    }
+  /** Whether permissions apply to a caller. They never apply to the nodes themselves. */
+  restricts(caller: Caller | null): boolean {
+    return this.#now.enabled && caller?.user !== 0
+  }
+
+  /** Returns the name of the caller's user; null unless its login is valid at this time. */
+  authenticate(caller: Caller | null, time: number): string | null {
+    const user = userOf(this.#now, caller)
+    if (user === undefined) return null
+    const tokens = [...this.#now.tokens.values()].filter(each => each.userId === user.id && time <= each.expiresAt)
+    // A login by certificate has the credential 0.
+    return [0, user.passwordId, ...tokens.map(({ id }) => id)].includes(caller!.credential) ? user.name : null
   }
 
   /** A watch of this user has reported a change of the key at this revision. */
   watched(name: string, key: string, revision: number): void {
-    const rights = this.#history.findLast(({ since }) => since < revision)!
-    const user = rights.users.get(name)
-    check(!rights.enabled || (user !== undefined && allows(rights, user, access.read, key)), 'IR2', () => {
+    const version = this.#history.findLastIndex(({ since }) => since < revision)
+    check(this.has(name, { access: access.read, from: key, to: undefined }, version), 'IR2', () => {
       return `${name} gets a change of ${key} at revision ${revision} without permission to read it`
     })
   }
@@ -90,38 +83,108 @@ export class OracleUsers {
     return this.#history.length - 1
   }
 
-  /** Whether one permission gives the user, by name or id, this kind of access to all keys with a prefix. */
-  may(nameOrId: string | number | undefined, kind: number, prefix: string, version = this.version): boolean {
-    const { enabled, users, roles } = this.#history[version]!
-    const user = [...users.values()].find(({ name, id }) => name === nameOrId || id === nameOrId)
-    if (!enabled || user?.roles.has(rootRole) === true) return true
-    const covers = ({ from, to }: Permission): boolean => {
-      if (to === undefined || latinTextOf(from) > prefix) return false
-      return to === null || latinTextOf(to).slice(0, prefix.length) > prefix
-    }
-    return [...(user?.roles ?? [])]
-      .flatMap(name => roles.get(name) ?? [])
-      .some(permission => (permission.access & kind) !== 0 && (kind === access.admin || covers(permission)))
+  /** Whether the user has this kind of access to all keys with a prefix. */
+  may(name: string, kind: number, prefix: string, version = this.version): boolean {
+    return this.has(name, { access: kind, from: prefix, to: endOfTextPrefix(prefix) }, version)
   }
 
-  get #now(): OracleRights {
+  has(name: string, needed: OraclePermission, version = this.version): boolean {
+    const { enabled, users, roles } = this.#history[version]!
+    const own = [...(users.get(name)?.roles ?? [])]
+    if (!enabled || own.includes(rootRole)) return true
+    const held = own.flatMap(role => roles.get(role)!)
+    return grants(held, needed)
+  }
+
+  get #now(): AuthState {
     return this.#history.at(-1)!
   }
 }
 
-function allows({ roles }: OracleRights, user: OracleUser, kind: number, key: string): boolean {
-  if (user.roles.has(rootRole)) return true
-  return [...user.roles].some(name => {
-    return (roles.get(name) ?? []).some(({ access: sum, from, to }) => {
-      if ((sum & kind) === 0) return false
-      return to === undefined
-        ? key === latinTextOf(from)
-        : key >= latinTextOf(from) && (to === null || key < latinTextOf(to))
-    })
-  })
+/** @throws OracleRefusal */
+function applyChange(state: AuthState, change: AuthChange, context: ChangeContext): void {
+  const { users, roles, tokens } = state
+  const { id } = context
+  switch (change.verb) {
+    case 'userAdd':
+      refuseUnless(!users.has(change.name))
+      users.set(change.name, { name: change.name, id, passwordId: change.password === null ? 0 : id, roles: new Set() })
+      return
+    case 'userDelete':
+      endTokens(state, ({ userId }) => userId === users.get(change.name)?.id)
+      return refuseUnless(users.delete(change.name))
+    case 'userPasswd': {
+      const user = existing(users.get(change.name))
+      user.passwordId = change.password === null ? 0 : id
+      return endTokens(state, ({ userId, endsWithPassword }) => userId === user.id && endsWithPassword)
+    }
+    case 'userGrantRole':
+      refuseUnless(change.role === rootRole || roles.has(change.role))
+      existing(users.get(change.name)).roles.add(change.role)
+      return
+    case 'userRevokeRole':
+      return refuseUnless(existing(users.get(change.name)).roles.delete(change.role))
+    case 'roleAdd':
+      refuseUnless(change.name !== rootRole && !roles.has(change.name))
+      roles.set(change.name, [])
+      return
+    case 'roleDelete':
+      for (const user of users.values()) user.roles.delete(change.name)
+      return refuseUnless(roles.delete(change.name))
+    case 'roleGrantPermission':
+    case 'roleRevokePermission':
+      return changePermission(state, change)
+    case 'enable':
+    case 'disable':
+      state.enabled = change.verb === 'enable'
+      return
+    case 'tokenCreate':
+      return createToken(state, change, context)
+    case 'tokenRevoke':
+      return refuseUnless(tokens.delete(change.name))
+    default:
+      return notModelled(`the change ${JSON.stringify(change satisfies never)}`)
+  }
 }
 
-/** The arguments of a change are views into its record. */
-function copyOf({ access: sum, from, to }: Permission): Permission {
-  return { access: sum, from: new Uint8Array(from), to: isBytes(to) ? new Uint8Array(to) : to }
+/** A role has at most one permission to read or write the same keys, so a grant replaces an earlier one. */
+function changePermission({ roles }: AuthState, change: Extract<AuthChange, { readonly permission: unknown }>): void {
+  const named = permissionOf(change.permission.access, change.permission)
+  const kindOf = (each: OraclePermission): number => each.access | access.read | access.write
+  const before = existing(roles.get(change.name))
+  const others = before.filter(
+    each => each.from !== named.from || each.to !== named.to || kindOf(each) !== kindOf(named)
+  )
+  const isGrant = change.verb === 'roleGrantPermission'
+  refuseUnless(isGrant || others.length < before.length)
+  roles.set(change.name, isGrant ? [...others, named] : others)
+}
+
+function createToken(
+  state: AuthState,
+  change: Extract<AuthChange, { readonly verb: 'tokenCreate' }>,
+  { id, time, caller }: ChangeContext
+): void {
+  const { name, user, ttlMs, endsWithPassword = false } = change
+  const hash = latinTextOf(change.hash)
+  const owner = existing(user === null ? userOf(state, caller) : state.users.get(user))
+  refuseUnless(!state.tokens.has(name) && ![...state.tokens.values()].some(token => token.hash === hash))
+  state.tokens.set(name, { id, userId: owner.id, hash, expiresAt: time + ttlMs, endsWithPassword })
+}
+
+function endTokens({ tokens }: AuthState, ends: (token: OracleToken) => boolean): void {
+  for (const [name, token] of tokens) if (ends(token)) tokens.delete(name)
+}
+
+function userOf({ users }: AuthState, caller: Caller | null): OracleUser | undefined {
+  return [...users.values()].find(({ id }) => id === caller?.user)
+}
+
+function existing<T>(found: T | undefined): T {
+  refuseUnless(found !== undefined)
+  return found!
+}
+
+function refuseUnless(condition: boolean): void {
+  if (!condition) throw new OracleRefusal('CONDITION_FAILED')
 }

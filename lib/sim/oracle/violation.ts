@@ -18,3 +18,8 @@ export class Violation extends Error {
 export function check(condition: boolean, invariant: string, text: () => string): void {
   if (!condition) throw new Violation(invariant, text())
 }
+
+/** An oracle fails on what it does not model, because it would otherwise accept any result. @throws Violation */
+export function notModelled(what: string): never {
+  throw new Violation('IX1', `the oracle does not model ${what}`)
+}

@@ -23,6 +23,7 @@ import type { Command } from '../../../lib/protocol/kv/commands.ts'
 import { decodeReadRequests, packEntry, readScan, type StoredEntry } from '../../../lib/protocol/kv/queries.ts'
 import { type MsgpackValue, pack } from '../../../lib/protocol/msgpack.ts'
 import { commandOffset, inOrderFlag, recordKind, recordOffset, validateProposal } from '../../../lib/protocol/record.ts'
+import { notModelled } from '../../../lib/sim/oracle/violation.ts'
 import { readCommands } from '../../../lib/state/kv/commands/command-table.ts'
 import type { VersionOneCommand } from '../machine/kv-writes.ts'
 
@@ -48,7 +49,7 @@ class ModelStore {
   /** Every command that was executed, in order: `session-serial`, and what it was. */
   readonly executed: { readonly id: string; readonly command: Command }[] = []
   /** Executes all commands but put, delete and increment. */
-  beyond: (command: Command) => Verdict = () => refused('BAD_REQUEST')
+  beyond: (command: Command) => Verdict = ({ op }) => notModelled(`the command ${op}`)
 
   text(key: string): string | null {
     const value = this.entries.get(key)?.value
@@ -427,7 +428,8 @@ export class ModelLink implements LinkHandler {
   #read({ number, consistency, body }: QueryFrame): void {
     const { store } = this.node.cluster
     const answers = decodeReadRequests(body).map((request): MsgpackValue => {
-      if (request.op !== 'get' && request.op !== 'count') return null
+      if (request.op === 'indexes') return []
+      if (request.op !== 'get' && request.op !== 'count') return notModelled(`the request ${request.op}`)
       if (request.op === 'count') return store.between(request.from, request.to).length
       const entry = store.entries.get(decoder.decode(request.key))
       return entry === undefined ? null : packEntry(entry)

@@ -12,6 +12,7 @@ import {
   pausedKey
 } from '../../../lib/queue/format/queue-keys.ts'
 import { registrationsPrefix } from '../../../lib/queue/worker/registration.ts'
+import { notModelled } from '../../../lib/sim/oracle/violation.ts'
 import { clockSpreadMs, type JobSpec, type ModelJob, QueueModel } from './model.ts'
 import {
   type ClaimSpan,
@@ -58,6 +59,9 @@ export interface Testimony {
 }
 
 const isPosition = (key: string): boolean => /^(?:due[+/]|(?:line|active|running|dead)\/)/.test(key)
+/** These keys change no job. The model judges tickets and the state of groups by the starts that follow from them. */
+const isAuxiliary = (key: string): boolean =>
+  /^(?:due[.,]|\0lock\0lookout\0|(?:turn|held|rate|result|cancel|reserve|rest)\/)/.test(key)
 const workOf = ({ data }: JobRecord): Work => JSON.parse(decodeText(data)) as Work
 
 /** The state of the model after a revision. */
@@ -128,7 +132,7 @@ export class Replay {
         const id = isPosition(key) ? idOfPosition(key) : key.slice('job/'.length)
         if (!before.has(id)) before.set(id, this.#records.get(id))
         this.#store(id, key, entry.value)
-      }
+      } else if (!isAuxiliary(key)) notModelled(`the key ${JSON.stringify(key)} of a queue`)
     }
     // The dead run of a repeating job is part of the step of that job.
     const deadRun = [...before].find(([id, record]) => id.includes('@') && record === undefined)?.[0]

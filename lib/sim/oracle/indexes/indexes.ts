@@ -1,7 +1,6 @@
 // The expected indexes: which exist, which one takes the next step, and which commands they refuse.
 //
 // The model has the limits of a record, but not those of a command or the number of indexes, which no run reaches.
-// No run has fields of dates or excludes nested keys either, because these only change which entries a record has.
 import { access } from '../../../protocol/kv/auth.ts'
 import { type IndexCommand, inUseMs } from '../../../protocol/kv/indexes/commands.ts'
 import { packDefinition, readDefinition } from '../../../protocol/kv/indexes/definition.ts'
@@ -81,7 +80,7 @@ export class OracleIndexes {
       const index = this.#withId(command.id)
       return index !== undefined && may(access.index, index.prefix)
     }
-    const mayUse = may(access.read | access.write, latinTextOf(command.namespace))
+    const mayUse = [access.read, access.write].some(kind => may(kind, latinTextOf(command.namespace)))
     if (mayUse && this.find(command.definition) !== undefined) return true
     return may(access.index, recordPrefixOf(command.definition))
   }

@@ -1,5 +1,5 @@
 // What a definition of an index means, computed with `JSON.parse` and plain comparisons. Nothing in this directory
-// shares code with `state/kv/indexes/`. Records must be valid UTF-8 without lone surrogates.
+// shares code with `state/kv/indexes/`.
 import { createHash } from 'node:crypto'
 import { isBytes } from '../../../base/bytes.ts'
 import { reservedKeyPattern } from '../../../protocol/kv/fields.ts'
@@ -9,6 +9,7 @@ import type { FieldChoice, RecordCondition } from '../../../protocol/kv/indexes/
 import type { IndexQuery } from '../../../protocol/kv/indexes/query.ts'
 import { latinTextOf } from '../../latin-text.ts'
 import type { OracleEntry } from '../history.ts'
+import { notModelled } from '../violation.ts'
 
 /** A value as it is compared. A string has one character for each byte, and a long one ends with its hash. */
 export type Scalar = null | boolean | number | string
@@ -41,6 +42,9 @@ export class IndexScan {
   readonly #keys: RegExp
 
   constructor(definition: IndexDefinition) {
+    const fields = [...definition.fields, ...definition.conditions.map(({ field }) => field)]
+    if (fields.some(({ isDate }) => isDate)) notModelled('fields of dates')
+    if (definition.excludesNested) notModelled('indexes that exclude nested keys')
     this.definition = definition
     this.#keys = new RegExp(`^(${sourceOf(definition.namespacePattern)})${sourceOf(definition.keyPattern)}`)
   }
@@ -58,7 +62,7 @@ export class IndexScan {
       if (record === null) return null
       const found = follow(record, field.path, element)
       if (found === undefined) return comparable(field.defaultValue, field)
-      if (typeof found === 'string') return comparable(Buffer.from(found), field)
+      if (typeof found === 'string') return comparable(bytesOf(found), field)
       return typeof found === 'object' ? null : (found as boolean | number)
     }
     if (!conditions.every(({ field, values }) => values.some(each => comparable(each, field) === read(field))))
@@ -164,6 +168,12 @@ function follow(record: unknown, path: IndexField['path'], element: number): unk
     const name = Buffer.from(step).toString()
     return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined
   }, record)
+}
+
+/** Invalid UTF-8 and lone surrogates both end as the replacement character, so their stored bytes are unknown here. */
+function bytesOf(text: string): Uint8Array {
+  const bytes = Buffer.from(text)
+  return bytes.includes('\ufffd') ? notModelled('strings that are not valid Unicode') : bytes
 }
 
 function comparable(value: FieldValue, { ignoresCase }: IndexField): Scalar {
