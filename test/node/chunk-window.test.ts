@@ -5,13 +5,12 @@ import { ChunkWindow } from '../../lib/node/replication/chunk-window.ts'
 const chunksPerMebibyte = 16
 
 /** Sends 64 MiB over a link. */
-function transfer(roundTripMs: number, mebibytesPerSecond: number) {
+function transfer(roundTripMs: number, mebibytesPerSecond: number, window = new ChunkWindow()) {
   const chunkMs = 1_000 / mebibytesPerSecond / chunksPerMebibyte
-  const window = new ChunkWindow()
   const sent: { readonly at: number; readonly answeredAt: number; readonly inFlight: number }[] = []
   let [now, freeAt, queueMs] = [0, 0, 0]
   for (let answered = 0; answered < 64 * chunksPerMebibyte; answered++) {
-    while (sent.length < window.size) {
+    while (window.hasRoom(sent.length)) {
       freeAt = Math.max(freeAt, now) + chunkMs
       queueMs = Math.max(queueMs, freeAt - now)
       sent.push({ at: now, answeredAt: freeAt + roundTripMs, inFlight: sent.length + 1 })
@@ -31,6 +30,19 @@ t.test('a transfer reaches its bandwidth or 10 MiB/s, and a heartbeat waits for 
       t.ok(queueMs <= Math.max(4 * chunkMs, 450), `a queue of ${queueMs} ms with ${bandwidth} MiB/s`)
     }
   }
+})
+
+t.test('a transfer regains its rate after the round trip has changed', async t => {
+  const { window } = transfer(1, 100)
+  for (const roundTripMs of [150, 20, 300]) {
+    const { rate } = transfer(roundTripMs, 100, window)
+    t.ok(rate >= 0.7 * transfer(roundTripMs, 100).rate, `${rate} MiB/s at ${roundTripMs} ms`)
+  }
+})
+
+t.test('probes cost a slow link less than a hundredth of its rate', async t => {
+  const { rate } = transfer(300, 0.2)
+  t.ok(rate >= 0.198, `${rate} MiB/s`)
 })
 
 t.test('after a refusal the window is half of what was refused, and recovers slowly', async t => {
