@@ -103,6 +103,8 @@ export function shortWaits({ headMs, uploadMs }: BackupPace) {
     rolePollMs: uploadMs / 8,
     /** How often the leader of an empty cluster checks whether it has a first record to upload: 31 ms. */
     firstRecordPollMs: uploadMs / 64,
+    /** How often a leader checks whether the voters have agreed on the time: 31 ms. */
+    clockPollMs: uploadMs / 64,
     /** The pause between a full backup and the next upload, unless the node is ephemeral: 0.25 s. */
     afterFullBackupMs: uploadMs / 8,
     /** The pause after a failed upload of an ephemeral leader: 1 s. */

@@ -72,6 +72,8 @@ export class BackedUpNode {
   failure: Error | null = null
   /** The secret by which the backup knows this node from its next start. */
   peerSecret: Uint8Array | null = null
+  /** How far the wall clock of this node is ahead. */
+  clockErrorMs = 0
   readonly warnings: string[] = []
   readonly #shared: BackupWorld
   #process: ProcessRun | null = null
@@ -87,9 +89,13 @@ export class BackedUpNode {
 
   start(): void {
     if (this.#process !== null) return
-    const { world, bucket, pace, keepMs, wallTime, keys, fillRandom } = this.#shared
+    const { world, bucket, pace, keepMs, keys, fillRandom } = this.#shared
+    const wallTime = (): number => this.#shared.wallTime() + this.clockErrorMs
     this.#process = new ProcessRun(this.parts.host)
-    const env = world.env(this.#process, world.random(`${this.parts.host} ${++this.#starts}`))
+    const env = {
+      ...world.env(this.#process, world.random(`${this.parts.host} ${++this.#starts}`)),
+      wallClock: wallTime
+    }
     const requests = new AbortController()
     this.uploader = new BackupUploader({
       env,

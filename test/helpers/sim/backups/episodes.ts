@@ -14,7 +14,7 @@ import type { BackedUpCluster } from './backed-up-cluster.ts'
 import { type BackedUpNode, newDisk } from './backed-up-node.ts'
 import { BackupHistory, type HistoryOptions, invariant } from './backup-history.ts'
 import { allForgeries, changeKey, type Forgery, startAfterForgery, startWithWrongKey } from './key-episodes.ts'
-import { copyDirectory, moveNode } from './mistake-episodes.ts'
+import { copyDirectory, moveNode, setWrongClock } from './mistake-episodes.ts'
 
 export type Episode = keyof typeof episodes
 
@@ -207,6 +207,7 @@ const episodes = {
 
   copiedDirectory: copyDirectory,
   move: moveNode,
+  wrongClock: setWrongClock,
 
   /** The majority is lost, and the operator creates a cluster from the state of a survivor. */
   async recovery(history) {

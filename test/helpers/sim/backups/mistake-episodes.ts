@@ -1,6 +1,7 @@
 // Mistakes that must not harm a continuous backup, and the legitimate uses that look like them.
 import { readBackupHead, readLineage, writeBackupHead } from '../../../../lib/backup/objects/lineage.ts'
 import { intervals } from '../../../../lib/backup/pace.ts'
+import { listRestorableRanges } from '../../../../lib/backup/restore/restorable-ranges.ts'
 import { check } from '../../../../lib/sim/oracle/violation.ts'
 import { BackedUpNode } from './backed-up-node.ts'
 import { type BackupHistory, invariant } from './backup-history.ts'
@@ -59,4 +60,19 @@ export async function moveNode(history: BackupHistory, lateHeads = history.rando
   }
   await history.awaitRestorable()
   shared.bucket.faultChance = faultChance
+}
+
+/** The clock of the leader, one of three voters, is wrong by seconds or by years, and is then corrected. */
+export async function setWrongClock(history: BackupHistory): Promise<void> {
+  const { current, random, shared } = history
+  if (current.nodes.length < 3) return
+  await history.awaitRestorable()
+  const node = current.leader!
+  node.clockErrorMs = (random.chance(0.5) ? 1 : -1) * 10 ** (4 + random.below(8))
+  await history.pass(random.below(6_000))
+  const ranges = await listRestorableRanges(history.reader, await readLineage(history.reader))
+  const isInFuture = ranges.some(({ to }) => to > shared.wallTime() + 1_000)
+  check(!isInFuture, invariant, () => 'one wrong clock has dated the backup')
+  node.clockErrorMs = 0
+  await history.awaitRestorable()
 }

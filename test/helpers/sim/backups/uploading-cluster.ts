@@ -18,14 +18,18 @@ export async function backedUp(count: number, ephemeral: boolean, more: Partial<
   const bucket = new SimBucket(world)
   const uploaders = new Map<string, BackupUploader>()
   const clock = { offset: epoch }
+  /** How far the clocks of single nodes are ahead. */
+  const clockErrors = new Map<string, number>()
   const warnings: string[] = []
   const losses: Error[] = []
   const backup: SimNodeParts['backup'] = (node, env) => {
+    const wallTime = (): number => clock.offset + (clockErrors.get(node.id) ?? 0) + Math.floor(world.now)
+    node.setWallClock(wallTime)
     const { uploader, ...parts } = assembleContinuousBackup({
       env,
       options: { id: node.id, keepMs, restoreFromBackup: ephemeral, ephemeral },
       open: signal => bucket.connect(env, signal, node.host),
-      wallTime: () => clock.offset + Math.floor(world.now),
+      wallTime,
       runtime: () => node.runtime,
       machine: () => node.machine,
       completed: () => {},
@@ -64,5 +68,18 @@ export async function backedUp(count: number, ephemeral: boolean, more: Partial<
   const db = new Client<string>({ env, net: new MemoryNet(cluster.memoryNetwork, env, 'client') }, endpoints, {})
   const statusOf = (id: string) => uploaders.get(id)!.status
   await until(() => cluster.leader !== null && statusOf(cluster.leader.id).restorableUpTo !== null)
-  return { cluster, bucket, store: bucket.reader(env), clock, warnings, losses, db, uploaders, statusOf, until, end }
+  return {
+    cluster,
+    bucket,
+    store: bucket.reader(env),
+    clock,
+    clockErrors,
+    warnings,
+    losses,
+    db,
+    uploaders,
+    statusOf,
+    until,
+    end
+  }
 }

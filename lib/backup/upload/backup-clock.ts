@@ -1,0 +1,37 @@
+// The clock that dates the objects of a continuous backup, and decides when they expire.
+//
+// It shows the median of the voters' clocks, so one wrong clock among three changes nothing. The backup lease must not
+// use it: the lease detects a suspension by the jump of the node's own clock, which this one hides.
+import { unknownTime } from '../../base/remote-clock.ts'
+import type { HeadKeeperParts } from './head-keeper.ts'
+
+type BackupClockParts = Pick<HeadKeeperParts, 'env' | 'runtime' | 'wallTime'>
+
+/** Follows the time that the voters agree on. */
+export class BackupClock {
+  readonly #parts: BackupClockParts
+  /** The last agreed time minus the monotonic clock; null before the first agreement. */
+  #originMs: number | null = null
+
+  constructor(parts: BackupClockParts) {
+    this.#parts = parts
+  }
+
+  /** False after a start, and after a jump of the node's own clock, until other voters have answered. */
+  get isAgreed(): boolean {
+    return this.#agreedTime !== unknownTime
+  }
+
+  /** Milliseconds since 1970. Without an agreement it continues the last one, because the own clock may have jumped. */
+  now(): number {
+    const { env, wallTime } = this.#parts
+    const agreed = this.#agreedTime
+    if (agreed === unknownTime) return this.#originMs === null ? wallTime() : Math.ceil(this.#originMs + env.now())
+    this.#originMs = agreed - env.now()
+    return agreed
+  }
+
+  get #agreedTime(): number {
+    return this.#parts.runtime()?.node.forServer.wallTime() ?? this.#parts.wallTime()
+  }
+}
