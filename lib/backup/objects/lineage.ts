@@ -207,6 +207,12 @@ export async function findPrevious(
   return found ?? (await readLineage(store)).findLast(each => each.number < number) ?? null
 }
 
+/** The time up to which the generation before this one was last reported as restorable; 0 if that is unknown. */
+export async function readPreviousEnd(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<number> {
+  const previous = generation === lineage[0] ? null : await findPrevious(store, lineage, generation)
+  return (previous && (await unlessCorrupt(readBackupHead(store, previous))))?.restorable?.time ?? 0
+}
+
 /** The generation as `readLineage` reports it; null unless its record is complete. */
 async function readCompleteGeneration(store: ObjectStore, number: number): Promise<Generation | null> {
   const generation = await unlessCorrupt(readGeneration(store, number))

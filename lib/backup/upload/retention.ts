@@ -2,10 +2,20 @@
 //
 // The anchor is the last complete full backup that is older than that time. It stays with everything after it, and
 // everything before it is removed. Listings begin at the oldest objects and end at the anchor, so their cost does not
-// grow with what is kept.
+// grow with the log that is kept.
+//
+// If a long pause follows the anchor, the cluster was off or a clock has jumped, and nothing tells which. `--keep` then
+// counts back from the start of that pause. Only one pause is skipped, or a cluster that seldom runs would keep all.
 
-import { byPosition, layoutsOf, listPages } from '../objects/catalog.ts'
-import { type Generation, type Lineage, readLineage, readLineageEnd, readLineageStart } from '../objects/lineage.ts'
+import { byPosition, layoutsOf, listPages, listStates } from '../objects/catalog.ts'
+import {
+  type Generation,
+  type Lineage,
+  readLineage,
+  readLineageEnd,
+  readLineageStart,
+  readPreviousEnd
+} from '../objects/lineage.ts'
 import {
   firstLayoutOf,
   headName,
@@ -23,6 +33,8 @@ const removalsAtOnce = 16
 const briefGenerationsMax = 16
 /** An incomplete full backup may still be in progress on another node until it is this old. */
 const uploadMsMax = 86_400_000
+/** A running cluster makes a full backup every day, so a longer time than this without one is a pause. */
+const pauseMsMin = 2 * 86_400_000
 
 interface RetentionTerms {
   /** The generation of the caller. Nothing is removed unless it is the newest one. */
@@ -34,10 +46,8 @@ interface RetentionTerms {
   readonly isBrief?: boolean
 }
 
-export async function removeOldObjects(
-  store: ObjectStore,
-  { owner, now, keepMs, isBrief = false }: RetentionTerms
-): Promise<void> {
+export async function removeOldObjects(store: ObjectStore, terms: RetentionTerms, skipsPause = true): Promise<void> {
+  const { owner, now, keepMs, isBrief = false } = terms
   const lineage = await (isBrief ? readBothEnds(store, now - keepMs) : readLineage(store))
   const newest = lineage.at(-1)
   if (newest?.cluster !== owner.cluster || newest.number !== owner.number) return
@@ -62,9 +72,36 @@ export async function removeOldObjects(
       ({ isComplete, time, index }) => isComplete && time <= now - keepMs && index <= indexMax
     )
     if (anchor === undefined) continue
+    const hasEarlier = anchor !== states[0] || generation !== lineage[0]
+    const pausedAt = skipsPause && hasEarlier ? await findPause(store, lineage, generation, anchor, now) : undefined
+    if (pausedAt !== undefined) return removeOldObjects(store, { ...terms, now: Math.min(now, pausedAt) }, false)
     await removeBefore(store, generation, states.slice(0, states.indexOf(anchor)), anchor)
     return removeGenerationsBefore(store, lineage, generation)
   }
+}
+
+/**
+ * Returns when the first pause after the anchor began. There may be thousands of generations, so it reads only that of
+ * the anchor, and the newest one, which shows a clock that is wrong now.
+ */
+async function findPause(
+  store: ObjectStore,
+  lineage: Lineage,
+  generation: Generation,
+  anchor: StateObject,
+  now: number
+): Promise<number | undefined> {
+  const newest = lineage.at(-1)!
+  for (const each of new Set([generation, newest])) {
+    const start =
+      each === generation ? anchor : { index: 0, chain: null, time: await readPreviousEnd(store, lineage, each) }
+    const end = each === newest ? { time: now } : lineage.find(({ number }) => number === each.number + 1)
+    const states = (await listStates(store, each, start.index)).filter(state => byPosition(state, start) > 0)
+    const times = [start, ...states, end].flatMap(dated => dated?.time || [])
+    const pausedAt = times.find((time, at) => (times[at + 1] ?? time) - time > pauseMsMin)
+    if (pausedAt !== undefined) return pausedAt
+  }
+  return undefined
 }
 
 async function readBothEnds(store: ObjectStore, limit: number): Promise<Lineage> {
