@@ -19,7 +19,7 @@ import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } fro
 import { addRangeOptions } from '../support/options/key-options.ts'
 import { readMoment } from '../support/options/moment.ts'
 import { runOffline } from '../support/options/offline-options.ts'
-import { formatKey, outputOf, printJson, printLine, printValue } from '../support/output/print.ts'
+import { formatKey, outputOf, printJson, printLine, printValue, printWarning } from '../support/output/print.ts'
 import { createProgress } from '../support/output/progress.ts'
 import { CommandError, exitCode, withAdvice } from '../support/process/exit-code.ts'
 import { warnOfErasedValues } from '../support/undo/erasure-warning.ts'
@@ -210,7 +210,9 @@ async function withBackupEntries<T>(
   const { withPastEntries } = await import('../../lib/backup/restore/past-entries.ts')
   const store = await openBackup(options)
   return runOffline(() =>
-    withPastEntries(store, moment, restoreProgress(), (read, { revision }) => use(read, revision))
+    withPastEntries(store, { ...moment, warn: printWarning }, restoreProgress(), (read, { revision }) =>
+      use(read, revision)
+    )
   )
 }
 

@@ -1,7 +1,10 @@
 // What a wrong wall clock does to the continuous backup, in virtual time.
 import { t } from 'tap'
 import { listLogs, listStates } from '../../lib/backup/objects/catalog.ts'
-import { readLineage } from '../../lib/backup/objects/lineage.ts'
+import { claimGeneration, readLineage } from '../../lib/backup/objects/lineage.ts'
+import { logName, partName, stateDirectory } from '../../lib/backup/objects/object-names.ts'
+import { planRestore } from '../../lib/backup/restore/restore-plan.ts'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import { backedUp } from '../helpers/sim/backups/uploading-cluster.ts'
 import { epoch } from '../helpers/sim/platform/instance-backup.ts'
 
@@ -21,7 +24,17 @@ async function started(voters: number) {
     await cluster.runAsync(2_000)
     return moment
   }
-  return { ...parts, generation, now, write, states: () => listStates(store, generation) }
+  const outcomeOf = async ({ time, index }: { time: number; index: number }): Promise<string> => {
+    let suffix = ''
+    try {
+      const plan = await planRestore(store, await readLineage(store), { time, warn: () => (suffix = ', warned') })
+      return (plan.index === index ? 'right' : 'wrong') + suffix
+    } catch (error) {
+      if (error instanceof UsageError) return 'refused'
+      throw error
+    }
+  }
+  return { ...parts, outcomeOf, generation, now, write, states: () => listStates(store, generation) }
 }
 
 t.test('one wrong clock among three dates nothing, neither after a jump nor after a start', async t => {
@@ -80,3 +93,64 @@ t.test('an idle node corrects its head, and makes one full backup a day beside o
   await cluster.runAsync(20_000)
   t.equal((await states()).filter(({ time }) => !before.has(time)).length, 1)
 })
+
+for (const errorMs of [yearMs, hourMs, -hourMs, -yearMs]) {
+  t.test(`a single clock that is off by ${errorMs / hourMs} h costs only the times while it was wrong`, async t => {
+    const { clockErrors, write, outcomeOf } = await started(1)
+    const before = await write()
+    await write()
+    t.equal(await outcomeOf(before), 'right')
+    clockErrors.set('n1', errorMs)
+    const during = [await write(), await write(), await write()]
+    clockErrors.clear()
+    await write()
+    const after = [await write(), await write()]
+    await write()
+    for (const moment of during) t.equal(await outcomeOf(moment), 'refused')
+    for (const moment of [before, ...after]) t.equal(await outcomeOf(moment), 'right, warned')
+  })
+}
+
+t.test('a time that the clock has shown twice is refused', async t => {
+  const { clockErrors, write, outcomeOf } = await started(1)
+  const moments = [await write(), await write(), await write(), await write(), await write()]
+  clockErrors.set('n1', -25_000)
+  for (const _ of moments) await write()
+  t.equal(await outcomeOf(moments[2]!), 'refused')
+})
+
+t.test('the head reveals a corrected clock even if no write follows', async t => {
+  const { cluster, clockErrors, write, outcomeOf } = await started(1)
+  await cluster.runAsync(30_000)
+  clockErrors.set('n1', hourMs)
+  await cluster.runAsync(5_000)
+  const moment = await write()
+  await cluster.runAsync(30_000)
+  clockErrors.clear()
+  await cluster.runAsync(10_000)
+  t.equal(await outcomeOf(moment), 'refused')
+})
+
+for (const errorMs of [yearMs, -yearMs]) {
+  t.test(`a generation that begins ${errorMs / hourMs} h off hides no time of another one`, async t => {
+    const { cluster, store, generation, end, now, write, outcomeOf } = await started(1)
+    const before = await write()
+    await end(cluster.nodes[0]!.stop())
+    const { index } = await planRestore(store, [generation], {})
+    const parent = { cluster: generation.cluster, generation: 1, index }
+    const next = await claimGeneration(store, 2, {
+      cluster: 'b'.repeat(32),
+      parent,
+      revision: 0,
+      time: now() + errorMs
+    })
+    for (const [at, ms] of [errorMs, hourMs, 3 * hourMs].entries()) {
+      const state = { index: at === 0 ? 100 : 101, time: now() + ms, revision: 0, chain: 1, bytes: 1 }
+      await store.put(stateDirectory(next, state, 0) + partName(0, true), new Uint8Array(1))
+    }
+    const log = { first: 101, index: 101, time: now() + hourMs, slackMs: 0, previousChain: 1, chain: 1, bytes: 1 }
+    await store.put(logName(next, log), new Uint8Array(1))
+    for (const moment of [before, { time: now() + 2 * hourMs, index: 101 }])
+      t.equal(await outcomeOf(moment), 'right, warned')
+  })
+}

@@ -7,6 +7,7 @@
 // generation states in `promised` how far it has been restorable, which reveals the loss of its newest objects.
 import { StrettoError } from '../../base/errors/errors.ts'
 import { UsageError } from '../../base/errors/usage-error.ts'
+import { formatDuration } from '../../base/text/duration-text.ts'
 import { revisionOffset } from '../../offline/adopt-state.ts'
 import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
@@ -21,10 +22,12 @@ import {
   type Lineage,
   readBackupHead,
   readLineage,
+  readPreviousEnd,
   unlessCorrupt
 } from '../objects/lineage.ts'
 import type { LogObject, ObjectPosition, StateObject } from '../objects/object-names.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
+import { type DateSpan, locateTime } from './clock-steps.ts'
 import { formatMoment, type GenerationContent, listGeneration, listRestorableRanges } from './restorable-ranges.ts'
 
 /** The moment to restore; with neither field, the newest one. */
@@ -33,6 +36,8 @@ export interface RestoreLimit {
   readonly time?: number | undefined
   /** The revision to restore, for the key-value store. */
   readonly revision?: number | undefined
+  /** Called if the dates of the backup show that a clock was wrong, so that `time` may give another moment. */
+  readonly warn?: (line: string) => void
 }
 
 /** A full backup and the log after it. */
@@ -56,11 +61,11 @@ export interface RestorePlan {
 export function planRestore(
   store: ObjectStore,
   lineage: Lineage,
-  { time, revision }: RestoreLimit
+  { time, revision, warn }: RestoreLimit
 ): Promise<RestorePlan> {
   const newest = lineage.at(-1)
   if (newest === undefined) throw new UsageError(`${store.url} has no backup: check the URL`)
-  if (time !== undefined) return planTime(store, lineage, time)
+  if (time !== undefined) return planTime(store, lineage, time, warn)
   return revision === undefined ? planNewest(store, lineage, newest) : planRevision(store, lineage, revision)
 }
 
@@ -199,21 +204,61 @@ async function incomplete(store: ObjectStore, fault: string): Promise<StrettoErr
   return new StrettoError('CORRUPT', `the backup in ${store.url} is incomplete: ${fault}; ${advice}`)
 }
 
-async function planTime(store: ObjectStore, lineage: Lineage, time: number): Promise<RestorePlan> {
+async function planTime(
+  store: ObjectStore,
+  lineage: Lineage,
+  time: number,
+  warn: RestoreLimit['warn']
+): Promise<RestorePlan> {
+  let doubt: string | null = null
   // Newer generations are tried first, because a replaced cluster may have kept running beside its successor.
-  for (const generation of lineage.toReversed()) {
-    if (generation.time > time) continue
+  for (const [at, generation] of [...lineage.entries()].toReversed()) {
+    // The date of a generation may be wrong, so it is skipped only if that of the one before it agrees.
+    const previousTime = lineage[at - 1]?.time ?? 0
+    if (time < previousTime && previousTime <= generation.time) continue
     const content = await listGeneration(store, lineage, generation)
-    const range = content.ranges.findLast(({ from, to }) => from <= time && time <= to)
-    if (range !== undefined) {
-      const state = content.states.findLast(each => each.time <= time && each.index <= range.lastIndex)!
-      return cutAtTime(store, content, state, time)
-    }
+    const { stepMs, places } = locateTime(content, await readPreviousEnd(store, lineage, generation), time)
+    if (stepMs > 0) doubt = `its dates go back by ${formatDuration(stepMs)}, so a clock was wrong`
+    if (places.length > 1) break
+    const plan = await (stepMs === 0 ? cutInRange(store, content, time) : cutAtPlace(store, content, places[0], time))
+    if (plan === null) continue
+    if (doubt !== null)
+      warn?.(`${store.url} may restore another moment than ${formatMoment(time)}: ${doubt}; check the data`)
+    return plan
   }
+  if (doubt !== null)
+    throw new UsageError(
+      `${store.url} cannot restore ${formatMoment(time)}: ${doubt}; give another time, or a revision`
+    )
   const ends = (await listRestorableRanges(store, lineage))
     .flatMap(({ from, to }) => [from, to])
     .toSorted((a, b) => a - b)
   throw noSuchMoment(store, time, [ends.findLast(end => end < time), ends.find(end => end > time)])
+}
+
+/** Plans a time in a generation whose dates rise. Returns null if none of its ranges has that time. */
+function cutInRange(store: ObjectStore, content: GenerationContent, time: number): Promise<RestorePlan> | null {
+  const range = content.ranges.findLast(({ from, to }) => from <= time && time <= to)
+  const state = range && content.states.findLast(each => each.time <= time && each.index <= range.lastIndex)
+  return state === undefined ? null : cutAtTime(store, content, state, time)
+}
+
+/** Plans a time between two objects, whatever the dates of the others are. Returns null unless a range has both. */
+function cutAtPlace(
+  store: ObjectStore,
+  content: GenerationContent,
+  place: DateSpan | undefined,
+  time: number
+): Promise<RestorePlan> | null {
+  if (place === undefined) return null
+  const [from, to] = place
+  if (!content.ranges.some(({ firstIndex, lastIndex }) => firstIndex <= from.index && to.index <= lastIndex))
+    return null
+  const corrected = <T extends ObjectPosition>(each: T): T =>
+    each.index <= from.index && each.time > time ? { ...each, time: from.time } : each
+  const state = corrected(content.states.findLast(({ index }) => index <= from.index)!)
+  const logs = content.logs.filter(({ first }) => first <= to.index).map(corrected)
+  return cutAtTime(store, { ...content, logs }, state, time)
 }
 
 /** Ends the plan before the first block that was written after `time`. */

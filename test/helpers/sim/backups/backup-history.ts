@@ -232,8 +232,9 @@ export class BackupHistory {
     const { world } = this.shared
     const env = world.env(this.#operator, this.random)
     const disk = stateDiskOf(newDisk(this.shared, `operator ${world.now}`).mount(env), env)
+    const warn = (line: string): void => check(false, invariant, () => `right dates cause a warning: ${line}`)
     try {
-      const { moment } = await this.finish(prepareRestore(this.frozenReader(env), limit, disk, () => {}))
+      const { moment } = await this.finish(prepareRestore(this.frozenReader(env), { ...limit, warn }, disk, () => {}))
       this.momentsChecked++
       return moment
     } catch (error) {
