@@ -149,3 +149,23 @@ t.test('the log has the writes that directly precede a full backup', async t => 
   const logs = followLog(await end(listLogs(store, generation, first!.index)), first!)
   t.ok((logs.at(-1) ?? first!).index >= second!.index)
 })
+
+t.test('the other nodes warn once and report a lag while a node without a backup leads', async t => {
+  const { cluster, warnings, uploaders, statusOf, until } = await backedUp(3, false)
+  const first = cluster.leader!
+  const bare = cluster.nodes.find(node => node !== first)!
+  bare.crash('killed')
+  Object.assign(bare.parts, { backup: undefined })
+  bare.start()
+  await cluster.runAsync(5_000)
+  t.strictSame(warnings, [])
+  first.node!.transferLeadership(bare.key)
+  await until(() => cluster.leader === bare)
+  await cluster.runAsync(11_000)
+  const { problem } = statusOf(first.id)
+  t.match(problem, `the leader ${bare.id} has no --backup-to`)
+  t.strictSame(warnings, [problem, problem])
+  t.ok(uploaders.get(first.id)!.lagMs > 10_000)
+  bare.crash('killed')
+  await until(() => statusOf(first.id).problem === null && uploaders.get(first.id)!.lagMs === 0)
+})

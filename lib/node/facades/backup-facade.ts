@@ -1,4 +1,5 @@
 // The continuous backup's interface to a node. In the other direction, the node consults the backup through its gate.
+import type { NodeId } from '../../raft/types.ts'
 import type { NodeComponents } from '../components.ts'
 
 /** Reports how the backup affects a node, and wakes the node when it may commit again. */
@@ -22,6 +23,11 @@ export class BackupFacade {
   /** Why the backup keeps the leader from serving; null if it does not, or if that is unknown. */
   get obstacle(): string | null {
     return this.#components.gate.health.obstacle
+  }
+
+  /** See `BackupHealth.leaderWithoutBackup`. */
+  get leaderWithoutBackup(): NodeId | null {
+    return this.#components.gate.health.leaderWithoutBackup
   }
 
   /** Call it when the backup may allow more commits than before. */
