@@ -4,13 +4,25 @@
 // items of an array, a set or a map are compared one by one if they have kept their places. Otherwise they are counted
 // together, so a schema may sort, filter or convert them. Callers choose the names of fields, so the warnings are
 // limited in number and length.
+//
+// A comparison costs several times as much as the schema, so only a sample of the calls is compared: the first ones,
+// each one after a pause, and a small share of the others.
+import type { Env } from '../base/env.ts'
 import { quotedLengthMax, shorten } from '../base/errors/message-text.ts'
 import { reportedMistakes, warnOfMistake } from '../client/mistakes/warning.ts'
 import { hasPlainPrototype } from './values.ts'
 
 /** The key under which a context has the name of its function. An application may bundle a copy of this module. */
 export const functionName = /* @__PURE__ */ Symbol.for('stretto.functionName')
+/** The key under which a context has the clock of its node. Only the sampling reads it, so no result depends on it. */
+export const nodeClock = /* @__PURE__ */ Symbol.for('stretto.nodeClock')
 
+export type Clock = Pick<Env, 'now'>
+
+const firstCalls = 16
+const pauseMsMin = 1000
+/** A prime, so that callers that take turns are all sampled. */
+const callsPerSample = 251
 const warningsPerFunctionMax = 16
 /** A schema can refer to the whole application. */
 const schemaObjectsMax = 10_000
@@ -26,8 +38,8 @@ interface Outline {
 /** Leads from an input to one of its parts. Null stands for any item. */
 type Path = readonly (string | null)[]
 
-/** Copies a value. Call it before the schema, which may change its input. */
-export function outlineOf(value: unknown, seen = new Set<unknown>()): Outline {
+/** Copies a value. */
+function outlineOf(value: unknown, seen = new Set<unknown>()): Outline {
   if (typeof value !== 'object' || value === null) return { primitive: value }
   if (seen.has(value)) return {}
   seen.add(value)
@@ -41,9 +53,19 @@ export function outlineOf(value: unknown, seen = new Set<unknown>()): Outline {
 export class DroppedFields {
   readonly #schema: object
   #schemaNames: ReadonlySet<string> | undefined
+  #calls = 0
+  #lastCallAt = 0
 
   constructor(schema: object) {
     this.#schema = schema
+  }
+
+  /** Copies the input if this call is to be compared. Call it before the schema, which may change its input. */
+  sample(input: unknown, clock?: Clock): Outline | null {
+    const now = clock?.now() ?? 0
+    const isRare = now - this.#lastCallAt >= pauseMsMin
+    this.#lastCallAt = now
+    return ++this.#calls <= firstCalls || isRare || this.#calls % callsPerSample === 0 ? outlineOf(input) : null
   }
 
   warn(input: Outline, output: unknown, owner: string): void {
