@@ -54,7 +54,7 @@ class Harness {
       newStateNumber: () => ++this.#state,
       createSnapshotTarget: (state, done) => this.#later(() => done(null, this.#addTarget(state))),
       hasSpaceFor: bytes => bytes <= this.freeBytes,
-      received: base => this.received.push(base),
+      received: base => this.received.push(base) > 0,
       warn: line => this.found.push(line)
     })
   }
@@ -322,7 +322,7 @@ class Follower {
   readonly raft = new FakeRaft()
   readonly installed: number[] = []
   discarded = 0
-  keep = (): void => {}
+  keep = (_error?: Error): void => {}
   readonly sources: StateSources
 
   constructor(fail: (text: string) => void) {
@@ -333,7 +333,7 @@ class Follower {
     }
     const target: SnapshotTarget = {
       machine: { restore: () => sink } as unknown as StateMachine,
-      keep: done => void (this.keep = () => done(null)),
+      keep: done => void (this.keep = error => done(error ?? null)),
       discard: done => {
         this.discarded++
         done(null)
@@ -374,6 +374,30 @@ t.test('a snapshot that is complete only after the end of the run is not install
     follower.keep()
     t.same(follower.installed, ends ? [] : [last.index])
   }
+  t.end()
+})
+
+t.test('a snapshot that the node stops needing while it closes the new state is removed', t => {
+  for (const change of [{ commit: last.index }, { commit: last.index + 1 }, { role: 'leader' }]) {
+    const follower = new Follower(t.fail)
+    const { receiver } = follower.sources
+    receiver.onOffer({ from: leader, meta: metaOf(state) })
+    receiver.onChunk(leader, { last, offset: 0, bytes: state }, () => {})
+    Object.assign(follower.raft.status, change)
+    follower.keep()
+    t.strictSame([follower.installed, follower.discarded, receiver.meta], [[], 1, null], JSON.stringify(change))
+  }
+  t.end()
+})
+
+t.test('a snapshot whose state cannot be closed is reported and removed', t => {
+  const warnings: string[] = []
+  const follower = new Follower(line => warnings.push(line))
+  const { receiver } = follower.sources
+  receiver.onOffer({ from: leader, meta: metaOf(state) })
+  receiver.onChunk(leader, { last, offset: 0, bytes: state }, () => {})
+  follower.keep(new Error('EIO'))
+  t.strictSame([follower.installed, follower.discarded, warnings], [[], 1, ['a snapshot could not be received: EIO']])
   t.end()
 })
 

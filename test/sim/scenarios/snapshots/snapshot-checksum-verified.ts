@@ -45,7 +45,7 @@ export function scenario(): void {
       const close = (closed: (error: Error | null) => void): void => closed(null)
       done(null, { machine: machine(new Tally()), keep: close, discard: close })
     },
-    received: () => installed++,
+    received: () => ++installed > 0,
     warn: line => void found.push(line)
   })
   const [announced, other] = [snapshotOf('one'), snapshotOf('two')]
