@@ -66,8 +66,8 @@ t.test('a date in the future hides no lag, and does not end the daily full backu
   await write()
   await write()
   bucket.isAway = true
-  clockErrors.clear()
   await write()
+  clockErrors.clear()
   t.equal(statusOf('n1').restorableUpTo, null)
   t.ok(uploaders.get('n1')!.lagMs >= 5_000)
   bucket.isAway = false
