@@ -115,14 +115,19 @@ export class Acquisition {
     const sentAt = leases.now()
     const ttl = ttlOf(this.#request.ttl)
     const unlock: Removal = options => queue.leave(name, options, permits)
+    leases.joining.set(unlock, sentAt + ttl)
     const abandon = (error: unknown): never => {
+      leases.joining.delete(unlock)
       // The key may be in the queue with a lease that no client renews.
       if (!(error instanceof StrettoError && error.fate === 'not-applied'))
         void letExpire(leases.remove(unlock, sentAt + ttl))
       throw error
     }
     const position = await queue.enter({ name, ttl, value, ifEmpty }, { signal }).catch(abandon)
-    if (position === null) throw await heldError(this.#context)
+    if (position === null) {
+      leases.joining.delete(unlock)
+      throw await heldError(this.#context)
+    }
     const renewalMs = Math.min(ttl, (this.#deadline ?? Infinity) - env.now())
     const lease = await leases
       .keep({ id: position.leaseId, ttl }, sentAt, renewalMs)
@@ -130,6 +135,7 @@ export class Acquisition {
       .catch(abandon)
     this.#lease = lease
     lease.removal = unlock
+    leases.joining.delete(unlock)
     lease.onEnd(why => this.#attemptEnded.abort(() => lockLostError(why)))
     try {
       const held = await this.#request.acquire(position, lease, this.#attemptEnded)
