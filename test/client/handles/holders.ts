@@ -13,7 +13,7 @@ async function hold(owner: Owner, world: World, held: Lock, end = () => held.rel
   assert.equal(held.signal.aborted, owner.hasEnded || world.isClosed)
 }
 
-/** A grant of unknown fate has made no handle. As with any write, its caller may still ask for the result and use it. */
+/** A grant of unknown fate has made no handle. As with any write, its caller may still use its result. */
 async function undoGrant({ db, other }: World, error: StrettoError): Promise<never> {
   if (error.fate !== 'unknown') throw error
   const outcome = await db.resolve(error.operationId!, { timeout: '1m' })

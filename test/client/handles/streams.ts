@@ -10,9 +10,13 @@ interface Keyed {
   readonly key: string
 }
 
-/** Ignores the keys that come and go during a case. */
+/** False for the keys that come and go during a case. */
+function isRecord({ key }: Keyed): boolean {
+  return /^\d/.test(key)
+}
+
 function checkComplete(entries: readonly Keyed[], { keys }: World): void {
-  const seen = entries.map(({ key }) => key).filter(key => /^\d/.test(key))
+  const seen = entries.filter(isRecord).map(({ key }) => key)
   assert.ok(seen.join() === keys.join(), `${seen.length} entries are not the ${keys.length} records in their order`)
 }
 
@@ -72,7 +76,7 @@ export const streams: Readonly<Record<string, Use>> = {
     for (const entry of mirror) {
       assert.ok(mirror.failure === null || owner.signal.aborted, 'the loop continues over an outdated copy')
       entries.push(entry)
-      await owner.step()
+      if (isRecord(entry)) await owner.step()
     }
     checkComplete(entries, world)
   },
