@@ -1,6 +1,6 @@
 // Provides a newer Node than the oldest that stretto supports, for the tests and for frameworks that require one.
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { chmodSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 
@@ -9,12 +9,19 @@ export function useNewerNode() {
   if (Number.parseInt(process.versions.node) < 24) useNode('24')
 }
 
-/** Makes `node` mean this major version, or the `newest`, for all child processes. Without micromamba, the job is skipped. */
-export function useNode(version) {
+/** Makes `node` mean the newest supported version. It is fixed, so that a new Node cannot fail an old commit. */
+export function useNewestNode() {
+  useNode('26')
+}
+
+/** Makes `node` mean this major version for all child processes. Without micromamba, the job is skipped. */
+function useNode(version) {
   if (process.versions.node.startsWith(`${version}.`)) return
-  const wanted = version === 'newest' ? 'nodejs>=26' : `nodejs=${version}`
+  const wanted = `nodejs=${version}`
   const directory = mkdtempSync(join(tmpdir(), 'stretto-node-'))
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
+  // An ordinary user may run this Node too.
+  chmodSync(directory, 0o755)
   try {
     execFileSync('micromamba', ['create', '-y', '-q', '-p', join(directory, 'conda'), '-c', 'conda-forge', wanted])
   } catch (error) {

@@ -1,10 +1,12 @@
-// Runs `npm test` in a copy of the project, without what a server for continuous integration has and a laptop may lack:
-// root, further loopback addresses, a network, installed programs, plain paths, and UTC. The run must print no warning.
+// Runs `npm test` on the newest Node in a copy of the project, without what a server for continuous integration has and
+// a laptop may lack: root, further loopback addresses, a network, installed programs, plain paths, and UTC. The run must
+// print no warning.
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { useNewestNode } from './newer-node.mjs'
 
 const nobody = 65_534
 // As on macOS, the other addresses of 127.0.0.0/8 have a route, but nothing can listen or answer there.
@@ -16,7 +18,8 @@ const isolate = `
   exec setpriv --reuid ${nobody} --regid ${nobody} --clear-groups "$@"`
 const runIsolated = (command, options) => spawnSync('unshare', ['--net', 'sh', '-ec', isolate, 'sh', ...command], options)
 
-if (runIsolated([process.execPath, '--version']).status !== 0) {
+useNewestNode()
+if (runIsolated(['node', '--version']).status !== 0) {
   console.log('it needs root, network namespaces, ip, setpriv, and a Node that every user may run')
   process.exit(77) // the test runner lists it as skipped
 }

@@ -31,7 +31,7 @@ for (const path of ['package.json', 'package-lock.json', 'package-lock.json']) {
 }
 edit('CHANGELOG.md', text => text.replace(/^## .*/m, `## ${next}\n\n$&\n\nThis is commit \`${commit.slice(0, 8)}\`.`))
 // From now on, tests run this release beside the present program.
-edit('test/system/compat/released-program.ts', text =>
+edit('test/system/compat/released-commits.ts', text =>
   text.replace(/(const released = \[[^\]]*')\n\]/, `$1,\n  '${commit}'\n]`)
 )
 run('git', 'commit', '--quiet', '--all', '--message', `release: begin ${next}`)

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { t } from 'tap'
 import { visiblePathsUnder } from '../helpers/portable-paths.ts'
-import { commands, testFiles } from '../tools/runner/suites.ts'
+import { jobsOf } from '../tools/runner/suites.ts'
 
 const root = new URL('../../', import.meta.url)
 const textOf = (path: string): string => readFileSync(new URL(path, root), 'utf8')
@@ -32,7 +32,7 @@ t.test('the table of tested tools has every tool that the manual names', async t
 })
 
 t.test('continuous integration runs the job of each row, and the job names its tools', async t => {
-  const jobs = [...commands, ...testFiles(), ...textOf('.ci/documents').split('\n')]
+  const jobs = [...jobsOf({ ci: true, all: true }), ...textOf('.ci/documents').split('\n')]
   for (const { tools, job } of rows) {
     t.ok(jobs.includes(job), `${job} is a job`)
     const source = textOf(job.split(' ').find(word => word.includes('/'))!)

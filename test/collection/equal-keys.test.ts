@@ -4,7 +4,7 @@ import t from 'tap'
 import { Random } from '../../lib/base/random.ts'
 import type { Client } from '../../lib/client/kv-client.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
-import { runSeed } from '../helpers/daily.ts'
+import { runSeed } from '../helpers/seeds.ts'
 import { collectionTest, errorOf } from '../helpers/sim/sim-collections.ts'
 
 const fields = ['code', 'code2'] as const

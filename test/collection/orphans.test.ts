@@ -1,6 +1,6 @@
 // Checks `deleteWith` under faults, with a fixed seed and a fresh one. SIM_SCALE multiplies the fresh ones.
 import t from 'tap'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { reportCases } from '../tools/runner/property-cases.ts'
 import { checkOrphanProperty } from './orphan-property.ts'
 

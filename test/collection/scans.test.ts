@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
 import { createCollection } from '../../lib/collection/collection.ts'
-import { runSeed } from '../helpers/daily.ts'
+import { runSeed } from '../helpers/seeds.ts'
 import { collectionTest } from '../helpers/sim/sim-collections.ts'
 
 const groups = ['a', 'A', 'b"\n', 'none', 1.5e21, -1, true, false, null]

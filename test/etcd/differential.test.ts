@@ -1,6 +1,6 @@
 // The same random requests to etcd and to a node get the same responses.
 import { t } from 'tap'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { compareWithEtcd, etcdFile } from './differential.ts'
 
 const requests = 300

@@ -7,7 +7,7 @@ import { parseColumns, parseTypes, typesText } from '../../lib/export/columns.ts
 import { CsvWriter, JsonRowWriter, type RowWriter } from '../../lib/export/row-writer.ts'
 import { tableRecordOf } from '../../lib/export/table-record.ts'
 import { readRows } from '../../lib/import/rows/read-rows.ts'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 
 type Records = ReadonlyMap<string, Readonly<Record<string, unknown>>>
 

@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { t } from 'tap'
 import { parseTypes } from '../../lib/export/columns.ts'
 import { readRows } from '../../lib/import/rows/read-rows.ts'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 
 type Field = readonly [name: string, value: string | number]
 

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
-import { freshSeeds } from '../helpers/daily.ts'
 import { incrementsOf } from '../helpers/machine/increment-proposals.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { configurationOf, Scenario } from '../helpers/sim/scenario.ts'
 
 interface Case {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { t } from 'tap'
 import { Random } from '../../lib/base/random.ts'
 import { createQueue, type JobQueue } from '../../lib/queue/queue.ts'
-import { runSeed } from '../helpers/daily.ts'
+import { runSeed } from '../helpers/seeds.ts'
 import { SimQueue } from '../helpers/sim/sim-queues.ts'
 
 interface ModelledQueue {

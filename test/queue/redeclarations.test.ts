@@ -1,6 +1,6 @@
 // Checks repeated changes of a schedule with a fixed and a fresh seed.
 import { t } from 'tap'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { checkRedeclarationProperty } from './redeclaration-property.ts'
 
 t.test('a schedule follows each change of one option, and only a new timing moves its next run', async t => {

@@ -3,7 +3,7 @@ import { t } from 'tap'
 import { type AccountEntry, declareAccounts } from '../../lib/base/accounts.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { AccountChecker } from '../../lib/sim/checks/accounts.ts'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { checkMixedCalls } from '../helpers/sim/mixed-calls.ts'
 
 function checkerOf(entriesByProcess: Readonly<Record<string, readonly AccountEntry[]>>): AccountChecker {

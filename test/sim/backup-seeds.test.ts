@@ -1,6 +1,6 @@
 // Losses, restores and recoveries of clusters on an unreliable bucket, with other seeds for each commit.
 import { t } from 'tap'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { drawHistory, playEpisodes } from '../helpers/sim/backups/episodes.ts'
 
 for (const seed of freshSeeds(20)) {

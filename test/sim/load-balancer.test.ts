@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import { Client } from '../../lib/client/kv-client.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { LoadBalancer } from '../helpers/sim/load-balancer.ts'
 import { SimClients } from '../helpers/sim/sim-clients.ts'
 

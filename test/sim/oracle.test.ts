@@ -11,8 +11,8 @@ import { IndexScan } from '../../lib/sim/oracle/indexes/scan.ts'
 import { logIdKey } from '../../lib/sim/oracle/log.ts'
 import { grants, permissionsFor } from '../../lib/sim/oracle/permissions.ts'
 import { OracleStore } from '../../lib/sim/oracle/store.ts'
-import { freshSeeds } from '../helpers/daily.ts'
 import { definitionOf } from '../helpers/machine/index-requests.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { bytes, Harness, put, Records, temporaryDirectory } from '../state/kv/harness.ts'
 
 const password = Uint8Array.from({ length: 52 }, (_, at) => [1, 14, 8, 1][at] ?? at)

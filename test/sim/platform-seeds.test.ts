@@ -1,6 +1,6 @@
 // A platform deploys, scales and disturbs clusters, with other seeds for each commit.
 import { t } from 'tap'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { runPlatform } from '../helpers/sim/platform/platform.ts'
 import { drawCase } from '../helpers/sim/platform/steps.ts'
 

@@ -5,7 +5,7 @@ import { fillMember } from '../../lib/offline/new-cluster.ts'
 import { piecesOf } from '../../lib/offline/replay-log.ts'
 import type { SimNode, SimNodeParts } from '../../lib/sim/node/sim-node.ts'
 import type { SnapshotSource } from '../../lib/storage/snapshot.ts'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { stateDiskOf } from '../helpers/sim/backups/backed-up-node.ts'
 import { clusterOf, isReady, StartMistakes } from '../helpers/sim/start-mistakes.ts'
 

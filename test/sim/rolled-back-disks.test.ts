@@ -5,7 +5,7 @@ import { createCollection } from '../../lib/collection/collection.ts'
 import { MemoryNet } from '../../lib/network/memory-net.ts'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import { ProcessRun } from '../../lib/sim/world/scheduler.ts'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { ClonedDirectories } from '../helpers/sim/cloned-directories.ts'
 import { macrotask } from '../helpers/time/arbitrary-event-order.ts'
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { t } from 'tap'
 import { welcomeOf } from '../../lib/server/clients/welcome.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { isReady, StartMistakes } from '../helpers/sim/start-mistakes.ts'
 
 const addressOf = (node: SimNode): string => node.parts.address

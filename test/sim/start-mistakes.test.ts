@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { t } from 'tap'
 import type { Random } from '../../lib/base/random.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { clusterOf, isReady, StartMistakes } from '../helpers/sim/start-mistakes.ts'
 
 const pick = <T>(random: Random, from: readonly T[]): T => from[random.below(from.length)]!

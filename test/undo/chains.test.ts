@@ -1,6 +1,6 @@
 // Checks undos of undos with a fixed and a fresh seed.
 import { t } from 'tap'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { checkChainProperty } from './chain-property.ts'
 
 t.test('a counter stays exactly while a record exists, however often other undos remove and restore it', async t => {

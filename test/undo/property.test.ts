@@ -1,6 +1,6 @@
 // Checks the properties of `undo --writes` with fresh seeds.
 import { t } from 'tap'
-import { freshSeeds } from '../helpers/daily.ts'
+import { freshSeeds } from '../helpers/seeds.ts'
 import { checkReplayProperty } from './replay-property.ts'
 import { checkUndoProperty } from './undo-property.ts'
 

@@ -6,7 +6,7 @@ import { t } from 'tap'
 import { toleranceMs } from '../../../lib/client/connection/round-trip.ts'
 import { clientFrameKind } from '../../../lib/protocol/client.ts'
 import { DistantClient, type Placement } from '../../helpers/client/distant-client.ts'
-import { freshSeeds } from '../../helpers/daily.ts'
+import { freshSeeds } from '../../helpers/seeds.ts'
 
 interface Fault {
   readonly kind: 'restart' | 'hang' | 'hang of the connected nodes' | 'election'

@@ -1,6 +1,6 @@
 // Checks competing transactions on whole nodes, with fresh cases for each commit.
 import { t } from 'tap'
-import { runSeed } from '../../helpers/daily.ts'
+import { runSeed } from '../../helpers/seeds.ts'
 import { reportCases } from '../../tools/runner/property-cases.ts'
 import { checkContentionProperty } from './contention-property.ts'
 

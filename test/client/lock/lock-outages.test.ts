@@ -3,7 +3,7 @@ import { t } from 'tap'
 import { type AcquireOptions, type Held, StrettoError } from '../../../lib/client/client.ts'
 import type { Client } from '../../../lib/client/kv-client.ts'
 import { byCreation, WaitQueue } from '../../../lib/client/lock/wait-queue.ts'
-import { freshSeeds } from '../../helpers/daily.ts'
+import { freshSeeds } from '../../helpers/seeds.ts'
 import { type SimClient, SimClients } from '../../helpers/sim/sim-clients.ts'
 
 type Acquire = (db: Client, options?: AcquireOptions) => Promise<Held>

@@ -1,6 +1,6 @@
 // Collections under faults, with seeds of the commit. SIM_SCALE multiplies their number, and SIM_SEED names the first.
 import { t } from 'tap'
-import { freshSeeds } from '../../helpers/daily.ts'
+import { freshSeeds } from '../../helpers/seeds.ts'
 import type { Tally } from './context.ts'
 import { runCollectionSeed } from './workload.ts'
 
@@ -61,7 +61,7 @@ const fixedSeeds = [308, 314]
 const tally: Tally = new Map()
 const missing = (features: readonly string[]): string[] => features.filter(feature => !tally.get(feature))
 
-t.test('each query of the daily seeds returns what a scan would', async t => {
+t.test('each query of the fresh seeds returns what a scan would', async t => {
   const seeds = freshSeeds(3 * scale).map((seed, at) => (firstSeed === undefined ? seed : Number(firstSeed) + at))
   for (const seed of seeds) t.equal((await runCollectionSeed(seed, tally)).violation, null, `SIM_SEED=${seed}`)
   t.same(missing(commonFeatures), [])

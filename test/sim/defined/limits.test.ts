@@ -4,7 +4,7 @@ import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
 import { defineMachine, effect, table, timer } from '../../../lib/machine/machine.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
-import { freshSeeds } from '../../helpers/daily.ts'
+import { freshSeeds } from '../../helpers/seeds.ts'
 import { DefinedScenario } from '../../helpers/sim/defined-scenario.ts'
 
 let executedBytes = 0

@@ -1,6 +1,6 @@
 // Compares the real queue with its model, under faults, with seeds of the commit. SIM_SCALE multiplies their number.
 import { t } from 'tap'
-import { freshSeeds } from '../../helpers/daily.ts'
+import { freshSeeds } from '../../helpers/seeds.ts'
 import { runQueueSeed } from './workload.ts'
 
 const scale = Number(process.env['SIM_SCALE'] ?? 1)

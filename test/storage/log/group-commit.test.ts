@@ -7,9 +7,9 @@ import type { Done } from '../../../lib/base/env.ts'
 import { type ChainedLogId, type HardState, unknownLogId } from '../../../lib/raft/types.ts'
 import type { LevelLog } from '../../../lib/storage/log/level-log.ts'
 import { type MetadataStore, openMetadata } from '../../../lib/storage/log/metadata/metadata-store.ts'
-import { freshSeeds } from '../../helpers/daily.ts'
 import { chainOf, endOf, identity, persist } from '../../helpers/log/log-blocks.ts'
 import { SimDiskHarness } from '../../helpers/log/sim-disk-harness.ts'
+import { freshSeeds } from '../../helpers/seeds.ts'
 
 interface Change {
   readonly kind: 'append' | 'term' | 'vote' | 'truncate' | 'compact' | 'snapshot'

@@ -15,7 +15,7 @@ function repository(t: Test, changelog: string): { readonly cwd: string; readonl
     'package-lock.json':
       '{ "version": "0.2.0", "packages": { "": { "version": "0.2.0" }, "ws": { "version": "8.0.0" } } }\n',
     'CHANGELOG.md': changelog,
-    test: { system: { compat: { 'released-program.ts': "const released = [\n  'f7437fb'\n]\n" } } }
+    test: { system: { compat: { 'released-commits.ts': "const released = [\n  'f7437fb'\n]\n" } } }
   })
   const git = (...args: string[]): string => execFileSync('git', args, { cwd, encoding: 'utf8' }).trim()
   git('init', '--quiet')
@@ -42,7 +42,7 @@ t.test('a release is packed and tagged, and the next version begins', async t =>
     `# Changelog\n\n## 0.3.0\n\n## 0.2.0\n\nThis is commit \`${released.slice(0, 8)}\`.\n\n- A reason to read.\n`,
     'the changelog names the commit, as test/system/compat/format-versions.test.ts requires'
   )
-  t.match(readFileSync(join(cwd, 'test/system/compat/released-program.ts'), 'utf8'), `  'f7437fb',\n  '${released}'\n]`)
+  t.match(readFileSync(join(cwd, 'test/system/compat/released-commits.ts'), 'utf8'), `  'f7437fb',\n  '${released}'\n]`)
   t.equal(git('status', '--porcelain'), '')
 
   const again = spawnSync(process.execPath, [script], { cwd, encoding: 'utf8' })

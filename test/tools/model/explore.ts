@@ -23,9 +23,7 @@ export interface ExploreOptions {
   readonly seed: number
   readonly planted?: PlantedError | null
   /** Ends after so many behaviours. */
-  readonly behavioursMax?: number
-  /** Ends after this time. */
-  readonly seconds?: number
+  readonly behavioursMax: number
 }
 
 const stepsMax = 80
@@ -66,11 +64,10 @@ const beginnings: readonly (readonly Step[])[] = [
   ]
 ]
 
-export function explore({ seed, planted = null, behavioursMax, seconds = Infinity }: ExploreOptions): Exploration {
-  const end = performance.now() + 1000 * seconds
+export function explore({ seed, planted = null, behavioursMax }: ExploreOptions): Exploration {
   let [behaviours, steps] = [0, 0]
   let found: Finding | null = null
-  while (found === null && behaviours !== behavioursMax && performance.now() < end) {
+  while (found === null && behaviours < behavioursMax) {
     const random = randomBehaviour(new Random(seed, String(++behaviours)), planted)
     steps += random.steps.length
     if (random.rule !== null) found = { rule: random.rule, steps: shortened(random.steps, random.rule, planted) }

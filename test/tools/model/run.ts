@@ -15,9 +15,9 @@ import { coreFaults, followSeed } from './simulated-runs.ts'
 
 const usage = `npm run model -- [FILE...] [options]
   FILE             only checks these runs, which stretto sim --steps FILE has written
-  --seconds N      half of the time for simulated runs, half for random behaviours of the model (30)
   --seed N         the first seed (1)
-  --seeds N        only checks so many simulated runs
+  --seeds N        so many simulated runs (10)
+  --behaviours N   so many random behaviours of the model (10000)
   --faults LIST    classes of faults, separated by commas
   --planted NAME   with this planted bug of test/tools/mutants: a run must be rejected`
 
@@ -26,15 +26,21 @@ const rejectedCode = 3
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    seconds: { type: 'string', default: '30' },
+    behaviours: { type: 'string', default: '10000' },
     seed: { type: 'string', default: '1' },
-    seeds: { type: 'string' },
+    seeds: { type: 'string', default: '10' },
     faults: { type: 'string', default: coreFaults.join() },
     planted: { type: 'string' },
     help: { type: 'boolean', default: false }
   }
 })
-const seed = Number(values.seed)
+const [seed, seeds, behavioursMax] = [numberOf('seed'), numberOf('seeds'), numberOf('behaviours')]
+
+function numberOf(option: 'seed' | 'seeds' | 'behaviours'): number {
+  if (/^\d+$/.test(values[option])) return Number(values[option])
+  console.error(`--${option} must be a whole number, not '${values[option]}'`)
+  return process.exit(2)
+}
 
 function report(name: string, { steps, refusal }: RunFollower): void {
   printLine(`${name}, ${steps} steps: ${refusal === null ? 'accepted' : `rejected at ${refusal}`}`)
@@ -47,16 +53,13 @@ function checkFile(file: string): void {
   report(file, follower)
 }
 
-async function checkSimulatedRuns(seconds: number): Promise<void> {
-  const end = performance.now() + 1000 * seconds
-  const isDue = (done: number): boolean =>
-    values.seeds === undefined ? done === 0 || performance.now() < end : done < Number(values.seeds)
-  for (let done = 0; isDue(done); done++)
+async function checkSimulatedRuns(): Promise<void> {
+  for (let done = 0; done < seeds; done++)
     report(`seed ${seed + done}`, await followSeed(seed + done, values.faults.split(',') as FaultClass[]))
 }
 
-function checkBehaviours(seconds: number): void {
-  const { behaviours, steps, found } = explore({ seed, seconds })
+function checkBehaviours(): void {
+  const { behaviours, steps, found } = explore({ seed, behavioursMax })
   printLine(`${behaviours} random behaviours of the model, ${steps} steps: ${found?.rule ?? 'no rule is broken'}`)
   if (found === null) return
   for (const step of found.steps) printLine(`  ${formatStep(step)}`)
@@ -67,7 +70,7 @@ function checkBehaviours(seconds: number): void {
 async function runPlanted(name: string): Promise<void> {
   const mutant = planted.find(each => each.name.startsWith(name))
   if (mutant === undefined) throw new Error(`there is no planted bug '${name}'`)
-  const args = ['--seed', values.seed, '--seeds', values.seeds ?? '10', '--faults', values.faults]
+  const args = ['--seed', values.seed, '--seeds', values.seeds, '--behaviours', '0', '--faults', values.faults]
   const { status } = await withMutant(['test/tools/model/run.ts'], mutant.patches, program =>
     spawnSync(process.execPath, [program, ...args], { stdio: 'inherit' })
   )
@@ -79,6 +82,6 @@ if (values.help) printLine(usage)
 else if (values.planted !== undefined) await runPlanted(values.planted)
 else if (positionals.length > 0) for (const file of positionals) checkFile(file)
 else {
-  await checkSimulatedRuns(Number(values.seconds) / 2)
-  if (values.seeds === undefined) checkBehaviours(Number(values.seconds) / 2)
+  await checkSimulatedRuns()
+  if (behavioursMax > 0) checkBehaviours()
 }

@@ -90,7 +90,7 @@ async function control(results: readonly Result[]): Promise<readonly Finding[]> 
   return findings.filter(finding => finding !== null)
 }
 
-/** A new mutant moves no other one to another part, so that each part still has its day. */
+/** A new mutant moves no other one to another part. */
 function chosen(): readonly Mutant[] {
   const [part = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(values.part)?.slice(1).map(Number) ?? []
   if (part < 1 || part > parts) refuse(`--part must be K/N with K from 1 to N, not '${values.part}'`)

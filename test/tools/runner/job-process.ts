@@ -1,13 +1,12 @@
 // One process that runs jobs one after the other, so that it loads and compiles the code once.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import type { Duration } from './durations.ts'
 import type { Report } from './report.ts'
 
 /** The modules of each job stay in the memory of its process. */
 const jobsMax = 50
 /** Milliseconds in which a process must print something; longer than a job may take. */
-const silenceMsMax = 700_000
+const silenceMsMax = 1_300_000
 /** Each CPU has a process of tests to run: further threads that collect garbage take its time. */
 const oneCollector = '--single-threaded-gc'
 
@@ -29,23 +28,22 @@ export class JobProcess {
     return !this.#hasExited && this.#jobs.length < jobsMax
   }
 
-  /** Resolves with the duration of the job, or with null if the process has ended before the job. */
-  async run(job: string): Promise<Duration | null> {
+  /** Resolves when the job or the process has ended. */
+  async run(job: string): Promise<void> {
     this.#jobs.push(job)
     this.#child?.send(job, () => {})
     const child = (this.#child ??= this.#start(job))
     const silence = setTimeout(() => child.kill('SIGKILL'), silenceMsMax)
     const hear = (): void => void silence.refresh()
     child.stdout!.on('data', hear)
-    const duration = await new Promise<Duration | null>(resolve => {
+    await new Promise<unknown>(resolve => {
       // tap sends messages of its own.
-      child.on('message', ({ ended }: { readonly ended?: Duration }) => ended === undefined || resolve(ended))
+      child.on('message', ({ ended }: { readonly ended?: true }) => ended && resolve(null))
       void this.#closed.then(() => resolve(null))
     })
     child.removeAllListeners('message')
     child.stdout!.off('data', hear)
     clearTimeout(silence)
-    return duration
   }
 
   /** Lets the process end, and reports it if it ends in another way than its jobs explain. */

@@ -56,11 +56,6 @@ export class Report {
     if (name !== '') this.#outcomes.set(name, 'failed')
   }
 
-  /** Notes a test or a file that has not run, and so has not passed. */
-  skip(name: string, why: string): void {
-    this.#skipped.push(`${name}: ${why}`)
-  }
-
   print(seed: number): void {
     if (this.#properties.length > 0)
       console.log(`\nThese properties held, among others:\n  ${this.#properties.toSorted().join('\n  ')}`)
@@ -96,7 +91,7 @@ export class Report {
       if (path.length === 0) this.#endFile(result)
       if (result.skip || result.todo) {
         const why = [result.skip, result.todo].find(each => typeof each === 'string') ?? 'no reason given'
-        if (path.length > 0) this.skip([...path, result.name].join(' > '), why)
+        if (path.length > 0) this.#skipped.push(`${[...path, result.name].join(' > ')}: ${why}`)
         return
       }
       if (result.ok) {

@@ -15,6 +15,8 @@ if (isMainThread) {
   if (process.argv[1]?.endsWith('.test.ts')) {
     leavePromisesAlone()
     guardEmptyPatterns()
+    const [fc, { runSeed }] = await Promise.all([import('fast-check'), import('../../helpers/seeds.ts')])
+    fc.configureGlobal({ seed: runSeed })
     removeDirectoriesLast((await import('tap')).t)
   }
 }

@@ -2,18 +2,19 @@
 import { once } from 'node:events'
 import { pathToFileURL } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
+import fc from 'fast-check'
 import type { Test } from 'tap'
+import { runSeed } from '../../helpers/seeds.ts'
 import { isCommand, runCommandJob } from './command-job.ts'
 import { compilerFlags } from './compiler-flags.ts'
 import { currentFile, enterFile } from './current-file.ts'
-import type { Duration } from './durations.ts'
 import { guardEmptyPatterns } from './empty-patterns.ts'
 import { processorSeconds } from './processor-time.ts'
 import { leavePromisesAlone } from './promise-hooks.ts'
 import { removeDirectoriesLast } from './teardown-order.ts'
 
-/** Milliseconds for a file: long, because tests are slow but not wrong on a busy machine. */
-const timeout = 600_000
+/** Milliseconds for a job: long, because tests are slow but not wrong on a busy machine. */
+const timeout = 1_200_000
 
 const [program, first] = process.argv.splice(1)
 const root = new URL('../../../', pathToFileURL(program!))
@@ -21,6 +22,7 @@ const root = new URL('../../../', pathToFileURL(program!))
 process.argv.push(process.pid.toString(36))
 leavePromisesAlone()
 guardEmptyPatterns()
+fc.configureGlobal({ seed: runSeed })
 const umask = process.umask()
 const { env } = process
 const { t } = await import('tap')
@@ -31,7 +33,7 @@ process.on('uncaughtException', error => currentFile().threw(error))
 process.on('disconnect', () => process.exit(1))
 for (let job = first!; job !== ''; ) {
   for (const flag of compilerFlags(job)) setFlagsFromString(flag)
-  const [begunAt, cpuBefore] = [performance.now(), processorSeconds()]
+  const cpuBefore = processorSeconds()
   await t.test(job, { timeout, only: process.env['TAP_ONLY'] === '1' }, async t => {
     enterFile(t)
     removeDirectoriesLast(t)
@@ -42,9 +44,8 @@ for (let job = first!; job !== ''; ) {
     if (isCommand(job)) await runCommandJob(t, job)
     else await import(new URL(job.replace(/ts$/, 'js'), root).href)
   })
-  const duration = { seconds: (performance.now() - begunAt) / 1_000, cpuSeconds: processorSeconds() - cpuBefore }
-  t.comment(`${duration.cpuSeconds.toFixed(1)} s of processor time: ${job}`)
-  job = await nextJob(duration)
+  t.comment(`${(processorSeconds() - cpuBefore).toFixed(1)} s of processor time: ${job}`)
+  job = await nextJob()
 }
 
 /** An earlier file may have changed variables, or left a copy in `process.env`, in which setting TZ has no effect. */
@@ -63,10 +64,10 @@ function nameTests(file: Test): void {
 }
 
 /** Empty if there is none. */
-async function nextJob(ended: Duration): Promise<string> {
+async function nextJob(): Promise<string> {
   // tap lets a process end while it waits for a message.
   process.channel!.ref()
-  process.send!({ ended })
+  process.send!({ ended: true })
   const [job] = (await once(process, 'message')) as [string]
   process.channel!.unref()
   return job

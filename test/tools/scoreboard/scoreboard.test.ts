@@ -3,10 +3,9 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { Random } from '../../../lib/base/random.ts'
-import { commands } from '../runner/suites.ts'
+import { jobsOf } from '../runner/suites.ts'
 import { changeOf, decision } from './compare.ts'
 import { parseOptions } from './options.ts'
-import { requiredScenarios } from './parts.ts'
 import { formatRecord, parseRecord, recordFile } from './record.ts'
 import { achieved, duration, incidents, type Scenario, type Scenarios } from './scenario.ts'
 import { scenarios } from './scenarios/all.ts'
@@ -116,7 +115,6 @@ t.test('a row that is new, gone or no number fails', async t => {
 
 t.test('wrong arguments and a corrupt record are refused', async t => {
   t.throws(() => parseOptions(['a', 'b'], ['a']), /no scenario begins with 'b'/)
-  t.throws(() => parseOptions(['--part=all'], ['a']), /the parts are required and rotating/)
   t.throws(() => parseOptions(['--first-seed=x'], ['a']), /must be a whole number/)
   t.throws(() => parseOptions(['--reason=x'], ['a']), /requires --record/)
   t.throws(() => parseOptions(['--record', '--first-seed=2'], ['a']), /the same seeds/)
@@ -129,10 +127,8 @@ t.test('each scenario has a record and exactly one job in CI', async t => {
   const text = readFileSync(recordFile, 'utf8')
   t.equal(formatRecord(parseRecord(text)), text)
   t.strictSame([...new Set(parseRecord(text).map(({ scenario }) => scenario))], names)
-  const jobs = commands.flatMap(command => /^npm run scoreboard -- (.+)/.exec(command)?.[1] ?? [])
-  t.strictSame(jobs.flatMap(args => parseOptions(args.split(' '), names).names).toSorted(), names)
-  t.strictSame(
-    requiredScenarios.filter(start => !names.some(name => name.startsWith(start))),
-    []
+  const jobs = jobsOf({ ci: true, all: false }).flatMap(
+    command => /^npm run scoreboard -- (.+)/.exec(command)?.[1] ?? []
   )
+  t.strictSame(jobs.flatMap(args => parseOptions(args.split(' '), names).names).toSorted(), names)
 })

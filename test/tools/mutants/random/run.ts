@@ -5,11 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
-import { runSeed } from '../../../helpers/daily.ts'
 import { relativePath, visiblePathsUnder } from '../../../helpers/portable-paths.ts'
+import { runSeed } from '../../../helpers/seeds.ts'
 import type * as Bundle from '../../runner/bundle.ts'
 import { root } from '../../runner/compile.ts'
-import { readDurations, recordedFile } from '../../runner/durations.ts'
 import { draw, instrument, type RandomMutant, switches } from './sample.ts'
 import { runTrial, type Trial, type TrialSettings } from './trial.ts'
 
@@ -130,12 +129,11 @@ async function run(): Promise<boolean> {
     return true
   }
 
-  const durations = readDurations(recordedFile)
-  // A file without a recorded duration is new, and was probably written for a survivor.
-  const costOf = (file: string): number => durations.get(file)?.cpuSeconds ?? 0
+  // Simulations and real processes take longest, so they get only the mutants that the other files have left.
+  const isSlow = (file: string): boolean => /^test\/(bench|sim|system)\//.test(file)
   const files = filesAt('test', '.test.ts', values.tests)
     .filter(file => !unsuitable.test(file))
-    .toSorted((a, b) => costOf(a) - costOf(b))
+    .toSorted((a, b) => Number(isSlow(a)) - Number(isSlow(b)))
   process.env['TEST_SEED'] = String(runSeed)
   await import('../../runner/build-if-changed.ts')
   const directory = buildCopy(sources, mutants)

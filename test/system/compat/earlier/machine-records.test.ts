@@ -8,23 +8,23 @@ import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 import fc from 'fast-check'
 import { t } from 'tap'
-import { numberOfCode } from '../../../lib/base/errors/errors.ts'
-import { realEnv } from '../../../lib/base/process/real-env.ts'
-import { toPromise } from '../../../lib/base/process/to-promise.ts'
-import { readWriteReply, writeWriteReply } from '../../../lib/protocol/client.ts'
-import type { RecordResult } from '../../../lib/protocol/command-result.ts'
-import type { Block } from '../../../lib/raft/types.ts'
-import { fromMemoryMachine } from '../../../lib/state/application/in-memory-machine.ts'
-import { jsonMachine } from '../../../lib/state/application/json-machine.ts'
-import { fromTableMachine } from '../../../lib/state/application/table-machine-adapter.ts'
-import { ReplicatedMachine } from '../../../lib/state/replicated-machine.ts'
-import { resultsSetting } from '../../../lib/state/result-store.ts'
-import { decodeSidecar, encodeSidecar } from '../../../lib/state/sidecar.ts'
-import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
-import { endings, FaultyJsonRules, faultyTableRules, jsonEndings } from '../../helpers/machine/faulty-rules.ts'
-import { InMemoryStateFile } from '../../helpers/machine/in-memory-state-file.ts'
-import { commandProposal, MachineLog, resolveProposal, sessionOf } from '../../helpers/machine/machine-harness.ts'
-import { releaseNamed, repository } from './released-program.ts'
+import { numberOfCode } from '../../../../lib/base/errors/errors.ts'
+import { realEnv } from '../../../../lib/base/process/real-env.ts'
+import { toPromise } from '../../../../lib/base/process/to-promise.ts'
+import { readWriteReply, writeWriteReply } from '../../../../lib/protocol/client.ts'
+import type { RecordResult } from '../../../../lib/protocol/command-result.ts'
+import type { Block } from '../../../../lib/raft/types.ts'
+import { fromMemoryMachine } from '../../../../lib/state/application/in-memory-machine.ts'
+import { jsonMachine } from '../../../../lib/state/application/json-machine.ts'
+import { fromTableMachine } from '../../../../lib/state/application/table-machine-adapter.ts'
+import { ReplicatedMachine } from '../../../../lib/state/replicated-machine.ts'
+import { resultsSetting } from '../../../../lib/state/result-store.ts'
+import { decodeSidecar, encodeSidecar } from '../../../../lib/state/sidecar.ts'
+import { createStateFiles } from '../../../../lib/storage/files/state-files.ts'
+import { endings, FaultyJsonRules, faultyTableRules, jsonEndings } from '../../../helpers/machine/faulty-rules.ts'
+import { InMemoryStateFile } from '../../../helpers/machine/in-memory-state-file.ts'
+import { commandProposal, MachineLog, resolveProposal, sessionOf } from '../../../helpers/machine/machine-harness.ts'
+import { releaseNamed, repository } from '../released-program.ts'
 
 const present = { ReplicatedMachine, fromMemoryMachine, fromTableMachine, jsonMachine, readWriteReply, writeWriteReply }
 type Release = typeof present
@@ -42,7 +42,7 @@ async function loadRelease(directory: string): Promise<Release> {
     name => `state/application/${name}`
   )
   const contents = [...adapters, 'state/replicated-machine', 'protocol/client']
-    .map(name => `export * from './lib/${name}.ts'`)
+    .map(name => `export * from '../lib/${name}.ts'`)
     .join('\n')
   await build({
     stdin: { contents, resolveDir: directory },

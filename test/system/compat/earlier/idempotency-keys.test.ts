@@ -1,12 +1,12 @@
 // A leader of 0.8.0 runs no call with an idempotency key, and keeps the receipts for its successor.
 import { join } from 'node:path'
 import { t } from 'tap'
-import * as present from '../../../lib/embedded/embed.ts'
-import { defineMachine, machineClient, table } from '../../../lib/machine/machine.ts'
-import { silentLog } from '../../../lib/node/run/log.ts'
-import { freeBasePort } from '../../helpers/cluster/free-base-port.ts'
-import { runCommand } from '../../helpers/cluster/run-command.ts'
-import { releasedProgram, releaseNamed } from './released-program.ts'
+import * as present from '../../../../lib/embedded/embed.ts'
+import { defineMachine, machineClient, table } from '../../../../lib/machine/machine.ts'
+import { silentLog } from '../../../../lib/node/run/log.ts'
+import { freeBasePort } from '../../../helpers/cluster/free-base-port.ts'
+import { runCommand } from '../../../helpers/cluster/run-command.ts'
+import { releasedProgram, releaseNamed } from '../released-program.ts'
 
 const released = await (await releasedProgram(releaseNamed('fa6d07f5'))).loadEntry<typeof present>('./node')
 const machine = defineMachine({

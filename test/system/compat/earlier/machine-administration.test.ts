@@ -2,14 +2,14 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { t } from 'tap'
-import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
-import * as present from '../../../lib/embedded/embed.ts'
-import * as presentMachines from '../../../lib/machine/machine.ts'
-import { silentLog } from '../../../lib/node/run/log.ts'
-import { runCommand } from '../../helpers/cluster/run-command.ts'
-import { filesWith } from '../../helpers/files-with.ts'
-import { until } from '../../helpers/time/awaited.ts'
-import { releasedProgram, releaseNamed } from './released-program.ts'
+import { freePorts } from '../../../../bin/support/cluster/local-cluster.ts'
+import * as present from '../../../../lib/embedded/embed.ts'
+import * as presentMachines from '../../../../lib/machine/machine.ts'
+import { silentLog } from '../../../../lib/node/run/log.ts'
+import { runCommand } from '../../../helpers/cluster/run-command.ts'
+import { filesWith } from '../../../helpers/files-with.ts'
+import { until } from '../../../helpers/time/awaited.ts'
+import { releasedProgram, releaseNamed } from '../released-program.ts'
 
 const program = await releasedProgram(releaseNamed('fa6d07f5'))
 const released = await program.loadEntry<typeof present>('./node')
