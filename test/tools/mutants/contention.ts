@@ -25,7 +25,7 @@ export const contention: readonly Mutant[] = [
       find: '    const { node } = runtime\n',
       replace:
         'const { node } = runtime\nif (this.#reservations.isHeld && frame[5] === 1) ' +
-        'return void this.#parts.env.after(5, () => this.#write(frame, now))\n'
+        'return void this.#parts.env.after(5, () => this.#closed || this.#write(frame, now))\n'
     },
     {
       file: 'lib/client/session-client.ts',
