@@ -86,3 +86,11 @@ t.test('CORRUPT is accepted only after corruption', async t => {
   t.throws(() => harness().checker.checkError(at(first), corrupt), broken)
   harness(0, true).checker.checkError(at(first), corrupt)
 })
+
+t.test('after corruption, a revision may be refused if it needs a replaced value of the compacted log', async t => {
+  const compacted = new StrettoError('COMPACTED', `nothing below ${first} can be read`)
+  const { checker } = harness(first, true)
+  t.doesNotThrow(() => checker.checkError(at(first), compacted))
+  t.throws(() => checker.checkError(at(second), compacted), broken, 'its values are in the log or in the state')
+  t.throws(() => harness(second, true).checker.checkError(at(first), compacted), broken, 'it names a wrong revision')
+})

@@ -64,6 +64,7 @@ function corruptionLog(node: SimNode): number {
   })
   const chosen = blocks[blocks.length >> 1]!
   corruption(log, chosen.text)
+  node.disk.faultCounts['bit-rot']++
   return chosen.last
 }
 

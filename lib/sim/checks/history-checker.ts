@@ -64,7 +64,7 @@ export class HistoryChecker {
     check(code !== 'CORRUPT' || this.#corrupt(), 'IK1', () =>
       text(query, `fails because of corruption, and there is none: ${message}`)
     )
-    if (code !== 'COMPACTED') return
+    if (code !== 'COMPACTED' || this.#mayHaveLostValueAt(revision)) return
     check(revision < compacted, 'IK1', () =>
       text(query, `fails as compacted, and only revisions below ${compacted} are`)
     )
@@ -72,6 +72,15 @@ export class HistoryChecker {
     check(revision < reported && reported <= compacted, 'IK1', () =>
       text(query, `fails with '${message}', and revisions below ${compacted} are compacted`)
     )
+  }
+
+  /** A replaced value is only in the log. If it is corrupt when the log is compacted, reads report it as compacted. */
+  #mayHaveLostValueAt(revision: number): boolean {
+    const { history } = this.#oracle
+    const compacted = this.#compacted()
+    if (revision < compacted || !this.#corrupt()) return false
+    const entries = history.range('', null, revision)
+    return entries.some(entry => entry.modRevision <= compacted && history.get(entry.key) !== entry)
   }
 
   #checkReadable(query: HistoryQuery): void {
