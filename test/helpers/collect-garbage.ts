@@ -11,3 +11,11 @@ export async function countReachable(refs: readonly WeakRef<object>[]): Promise<
   collect()
   return refs.filter(ref => ref.deref() !== undefined).length
 }
+
+/** Size of all buffers that something still refers to. */
+export function reachableBufferBytes(): number {
+  // The second collection waits until the buffers of the first one are freed.
+  collect()
+  collect()
+  return process.memoryUsage().arrayBuffers
+}
