@@ -24,7 +24,9 @@ const cases: [ifMatch: string | null, ifNoneMatch: string | null, existing: bool
   ['"99999"', null, false, false],
   ['"0"', null, false, false],
   ['"0R", "R.0", "99999999999999999999"', null, false, false],
-  ['W/"R"', null, false, false],
+  ['W/"R"', null, true, false],
+  ['"99999", W/"R"', null, true, false],
+  ['W/"99999", W/"0", W/"0R"', null, false, false],
   ['', null, false, false],
   [null, '*', false, true],
   [null, '"0"', true, true],
@@ -104,6 +106,7 @@ t.test('a read follows its headers, and is never stored', async t => {
   const { status, headers } = await send('GET', 'k', { 'if-none-match': tag })
   t.strictSame([status, headers.get('etag'), headers.get('cache-control')], [304, tag, 'no-store'])
   t.equal((await send('GET', 'k', { 'if-match': tag, 'if-none-match': '"99999"' })).status, 200)
+  t.equal((await send('GET', 'k', { 'if-match': `W/${tag}` })).status, 200)
   t.equal((await send('HEAD', 'k', { 'if-match': '"99999"', 'if-none-match': tag })).status, 412)
   t.equal((await send('GET', 'absent', { 'if-match': '*' })).status, 404)
 })

@@ -2,6 +2,9 @@
 //
 // The entity tag of a key is its `modRevision` in quotes. An absent key has the revision 0 and no tag, so `"0"` never
 // matches. The store checks the condition of a write atomically with that write.
+//
+// Unlike in the RFC, `If-Match` accepts a weak tag too. A proxy that compresses a response marks its tag as weak, but
+// the revision in it still names exactly one value.
 import type { IncomingHttpHeaders } from 'node:http'
 import { refuseInput } from '../../base/errors/errors.ts'
 
@@ -20,7 +23,7 @@ export interface Preconditions {
 const absent = 0
 const everyRevision: RevisionSet = { kind: 'except', revisions: [] }
 /** One element of a list, which may be empty. A tag may contain commas. */
-const listedTag = /[ \t]*(?:(W\/)?"([^"]*)"[ \t]*)?(?:,|$)/gy
+const listedTag = /[ \t]*(?:(?:W\/)?"([^"]*)"[ \t]*)?(?:,|$)/gy
 
 export function entityTagOf(revision: number): string {
   return `"${revision}"`
@@ -39,9 +42,8 @@ function matchedBy(header: 'If-Match' | 'If-None-Match', text: string): Revision
   if (text === '*') return { kind: 'except', revisions: [absent] }
   if (text.replaceAll(listedTag, '') !== '')
     refuseInput(`invalid ${header}: use * or the ETag of the key with its quotes, such as "7"`)
-  // Only `If-None-Match` compares weak tags.
-  const tags = [...text.matchAll(listedTag)].filter(([, weak]) => weak === undefined || header === 'If-None-Match')
-  const revisions = tags.flatMap(([, , tag = '']) => (/^[1-9]\d*$/.test(tag) ? [Number(tag)] : []))
+  const tags = [...text.matchAll(listedTag)]
+  const revisions = tags.flatMap(([, tag = '']) => (/^[1-9]\d*$/.test(tag) ? [Number(tag)] : []))
   return { kind: 'only', revisions: revisions.filter(Number.isSafeInteger) }
 }
 
