@@ -358,6 +358,7 @@ class Follower {
       end: () => this.run.end(),
       stateReplaced: () => {},
       failed: error => fail(error.message),
+      installFailed: error => fail(error.message),
       warn: fail
     })
   }
