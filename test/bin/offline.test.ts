@@ -98,11 +98,11 @@ t.test('snapshot: save, verify, restore and errors', async t => {
     restored.out,
     /^start it with: stretto start --id m1 --data-dir .* --cluster m1=127.0.0.1:7101,m2=127.0.0.1:7102$/m
   )
-  const far = ['--data-dir', join(directoryOf(t), 'far'), '--cluster', 'm1=10.0.0.1:7101', '-o', 'table']
+  const far = ['--data-dir', join(directoryOf(t), 'far away'), '--cluster', 'm1=10.0.0.1:7101', '-o', 'table']
   const { out } = await runCommand(['snapshot', 'restore', backup, '--id', 'm1', ...far])
   t.match(
     out,
-    /^start it with: .* --cluster m1=10\.0\.0\.1:7101 --tls-cert m1\.crt --tls-key m1\.key --tls-ca ca\.crt --require-auth$/m
+    /^start it with: .* --data-dir '.*far away' --cluster m1=10\.0\.0\.1:7101 --tls-cert m1\.crt --tls-key m1\.key --tls-ca ca\.crt --require-auth$/m
   )
   t.match(jsonOf(await runCommand(['inspect', directory])), { id: 'm1', sound: true, state: { rows: { entries: 30 } } })
   const again = await runCommand(args)

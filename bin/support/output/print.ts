@@ -186,6 +186,11 @@ export function quotedForShell(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`
 }
 
+/** Like `quotedForShell`, but without quotes where a shell needs none. */
+export function shellWord(text: string): string {
+  return /^[\w,.:/-][\w,.:/=-]*$/.test(text) ? text : quotedForShell(text)
+}
+
 export function hasColour(): boolean {
   return process.stdout.isTTY && process.stdout.hasColors()
 }
