@@ -1,8 +1,13 @@
 // `stretto auth ...`: enables and disables users, and shows whether they are enabled.
 import type { Command } from 'commander'
+import type { Client } from '../../lib/client/client.ts'
 import { type Action, type Actions, addActions, printDone } from '../support/options/actions.ts'
 import { type ClientOptions } from '../support/options/client-options.ts'
-import { printResult } from '../support/output/print.ts'
+import { printResult, printWarning } from '../support/output/print.ts'
+
+const lockOutWarning =
+  'stretto auth: warning: no user with the role root has a password or a token, so they can log in only with a ' +
+  "client certificate, which 'stretto certs --client NAME' creates"
 
 const actions: Actions<ClientOptions> = {
   enable: switchTo('enabled', {
@@ -35,10 +40,20 @@ function switchTo(
     takes: '',
     summary,
     prepare: (_, options) => async db => {
+      const locksOut = state === 'enabled' && (await wouldLockOutRoot(db))
       await (state === 'enabled' ? db.auth.enable() : db.auth.disable())
       printDone(options, { auth: state }, `users are ${state}: ${meaning}`)
+      if (locksOut) printWarning(lockOutWarning)
     }
   }
+}
+
+/** This is asked beforehand, because the command may be unable to read anything once users are enabled. */
+async function wouldLockOutRoot(db: Client<Uint8Array>): Promise<boolean> {
+  if ((await db.auth.status()).enabled) return false
+  const roots = (await db.auth.users()).filter(({ roles }) => roles.includes('root'))
+  const tokenOwners = new Set((await db.auth.tokens()).map(({ user }) => user))
+  return !roots.some(({ name, hasPassword }) => hasPassword || tokenOwners.has(name))
 }
 
 export function auth(command: Command): void {

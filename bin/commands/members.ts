@@ -13,6 +13,7 @@ import {
   type ParsedChange,
   readChange
 } from '../support/cluster/member-change.ts'
+import { restrictOptions } from '../support/options/action-options.ts'
 import { addClientOptions, useCluster } from '../support/options/client-options.ts'
 import { type Output, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
 
@@ -22,6 +23,8 @@ export function members(command: Command): void {
     .argument('[id]', 'id of the member')
     .argument('[address]', 'add: address of the new member, host:port')
   addChangeOptions(command)
+  restrictOptions(command, ['--learner'], { usedBy: ['add'] })
+  restrictOptions(command, ['--address'], { usedBy: ['replace'] })
   addClientOptions(command)
   command.addHelpText('after', `\n  list              list the members and their state (default)${changesHelp}`)
   command.action(runMembers)

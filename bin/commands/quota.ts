@@ -4,10 +4,19 @@ import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import { formatSize, parseSize } from '../../lib/base/text/size-text.ts'
 import type { QuotaInfo } from '../../lib/client/client.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
+import { restrictOptions } from '../support/options/action-options.ts'
 import { type Actions, addActions, printDone } from '../support/options/actions.ts'
 import { type ClientOptions, parseWholeNumber } from '../support/options/client-options.ts'
 import { addKeyOption, type KeyOptions, keyOf } from '../support/options/key-options.ts'
-import { formatBytes, formatText, outputOf, printJson, printTable, printValue } from '../support/output/print.ts'
+import {
+  formatBytes,
+  formatText,
+  outputOf,
+  printJson,
+  printTable,
+  printValue,
+  printWarning
+} from '../support/output/print.ts'
 
 interface QuotaOptions extends ClientOptions, KeyOptions {
   readonly maxBytes?: string
@@ -25,6 +34,7 @@ const actions: Actions<QuotaOptions> = {
         throw new UsageError('a quota needs a limit: add --max-bytes 10MiB, --max-keys 1000 or both')
       return async db => {
         await db.quotas.set(keyOf(prefix!, options), { maxBytes, maxKeys })
+        if (prefix === '') printWarning('stretto quota: warning: the prefix is empty, so the quota covers all keys')
         printDone(options, { prefix: prefix! }, `quota set for '${formatText(prefix!)}'`)
       }
     }
@@ -51,6 +61,7 @@ export function quota(command: Command): void {
     .option('--max-bytes <size>', 'set: limit for the size of keys and values, such as 10MiB')
     .option('--max-keys <n>', 'set: limit for the number of keys')
   addKeyOption(command)
+  restrictOptions(command, ['--max-bytes', '--max-keys'], { usedBy: ['set'], refusedBy: ['delete'] })
   addActions(command, actions)
 }
 

@@ -2,6 +2,7 @@
 import type { Command } from 'commander'
 import { formatDuration, parseDuration } from '../../lib/base/text/duration-text.ts'
 import { ttlMsMax } from '../../lib/protocol/kv/commands.ts'
+import { restrictOptions } from '../support/options/action-options.ts'
 import { type Actions, addActions, printDone } from '../support/options/actions.ts'
 import { type ClientOptions } from '../support/options/client-options.ts'
 import { outputOf, printJson, printResult, printTable, printValue } from '../support/output/print.ts'
@@ -50,5 +51,6 @@ const actions: Actions<TokenOptions> = {
 
 export function token(command: Command): void {
   command.option('--ttl <duration>', 'create: how long the token is valid', '30d')
+  restrictOptions(command, ['--ttl'], { usedBy: ['create'], refusedBy: ['revoke'] })
   addActions(command, actions)
 }

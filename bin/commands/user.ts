@@ -6,6 +6,7 @@ import { checkNewPassword } from '../../lib/base/text/pasted-value.ts'
 import type { UserInfo } from '../../lib/client/client.ts'
 import { readLoginFile } from '../../lib/network/secret-file.ts'
 import { askSecret, readPipedSecret } from '../support/input/read-secret.ts'
+import { restrictOptions } from '../support/options/action-options.ts'
 import { type Actions, addActions, printDone } from '../support/options/actions.ts'
 import { type ClientOptions } from '../support/options/client-options.ts'
 import { outputOf, printJson, printTable, printValue } from '../support/output/print.ts'
@@ -95,6 +96,7 @@ export function user(command: Command): void {
       '--no-password',
       'add, passwd: set no password, so that the user logs in with tokens or a client certificate'
     )
+  restrictOptions(command, ['--new-password-file', '--no-password'], { usedBy: ['add', 'passwd'] })
   addActions(command, actions)
 }
 

@@ -6,6 +6,7 @@ import type { NodeRuntime } from '../node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../node/run/node-runtime-parts.ts'
 import type { ServerMachine } from '../node/server-machine.ts'
 import type { StateDisk } from '../offline/state-directory.ts'
+import { isInDirectory } from '../options/backup-url.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { type AccessParts, assembleAccess, type RelayNetwork } from './access/assemble-access.ts'
 import type { LastBackup } from './full/last-backup.ts'
@@ -77,6 +78,8 @@ interface ServerAccess extends NodeAccess {
 export function openContinuousBackup(parts: ServerAccess): ContinuousBackup | null {
   const { backupTo, backupKeys } = parts.options
   if (backupTo === null) return null
+  if (isInDirectory(backupTo, parts.options.dataDir))
+    parts.warn(`the backup ${backupTo} is inside the data directory, and would be lost with it: keep it elsewhere`)
   if (backupKeys.includes(null) && backupKeys.some(key => key !== null))
     parts.warn(`${backupTo} is not protected while 'none' is among the backup keys: remove it after snapshot reencrypt`)
   const open = (signal: AbortSignal): ObjectStore =>

@@ -1,5 +1,6 @@
 // Reads the URL of a continuous backup and the AWS variables. A typo in them would name a different, empty location, so
 // they are checked like paths. No error quotes a value that may contain a secret.
+import { join, resolve, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { UsageError } from '../base/errors/usage-error.ts'
 import { checkWord } from '../base/text/pasted-value.ts'
@@ -56,6 +57,11 @@ export function readBackupUrl(url: string, variables: Variables): BackupLocation
   if (fault !== undefined) throw new UsageError(`${source} ${fault}`)
   checkPathText(source, prefix)
   return { prefix: prefix === '' ? '' : `${prefix}/`, ...readBucket(url, bucket, variables) }
+}
+
+/** Whether a valid URL names this directory or one below it. Symbolic links are not followed. */
+export function isInDirectory(url: string, directory: string): boolean {
+  return url.startsWith('file:') && join(readDirectory(url), sep).startsWith(join(resolve(directory), sep))
 }
 
 function readDirectory(url: string): string {

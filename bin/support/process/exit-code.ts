@@ -2,6 +2,7 @@
 import { type ErrorCode, StrettoError } from '../../../lib/base/errors/errors.ts'
 import { errorText, systemErrorCode, UsageError } from '../../../lib/base/errors/usage-error.ts'
 import type { PutResult } from '../../../lib/client/results.ts'
+import { OpenError } from '../../../lib/storage/log/errors.ts'
 
 export const exitCode = {
   done: 0,
@@ -69,7 +70,8 @@ export function refuseLostResponse({ revision, resultGone }: PutResult<unknown>)
  */
 export function errorLine(error: unknown): string {
   if (error instanceof VerbatimError) return error.message
-  if (error instanceof StrettoError && error.fate === 'unknown') {
+  // A data directory that cannot be opened concerns no write, whatever fate its error code implies.
+  if (error instanceof StrettoError && error.fate === 'unknown' && !(error instanceof OpenError)) {
     const operation = error.operationId === undefined ? '' : ` (operation ${error.operationId})`
     const [cause, outcome] = [errorText(error), 'the write may have been applied']
     return (cause.includes(outcome) ? cause : `${cause}; ${outcome}`) + operation
