@@ -90,8 +90,9 @@ export class WriteTimeline {
    * applied; null where its block is not remembered. Their sum is `answeredAt - arrivedAt`.
    */
   stageDurations(index: Index, term: Term, arrivedAt: number, answeredAt: number): number[] | null {
-    const slot = this.#find(index) % blocksMax
-    if (!(this.#last[slot]! >= index) || this.#term[slot] !== term || Number.isNaN(this.#committedAt[slot])) return null
+    const slot = this.#slotOf(index)
+    if (slot === null) return null
+    if (this.#last[slot]! < index || this.#term[slot] !== term || Number.isNaN(this.#committedAt[slot])) return null
     const cut = this.#cutAt[slot]!
     const handed = this.#handedAt[slot]!
     const committed = this.#committedAt[slot]!
@@ -103,16 +104,17 @@ export class WriteTimeline {
 
   /** How long a record has waited for its quorum, and how much of that its local sync took. Zero if unknown. */
   commitOf(index: Index): { readonly quorumMs: number; readonly syncMs: number } {
-    const slot = this.#find(index) % blocksMax
+    const slot = this.#slotOf(index)
+    if (slot === null) return { quorumMs: 0, syncMs: 0 }
     const quorumMs = this.#quorumAt[slot]! - this.#handedAt[slot]! || 0
     const syncMs = this.#durableAt[slot]! - this.#handedAt[slot]!
     return { quorumMs, syncMs: syncMs < quorumMs ? syncMs : quorumMs }
   }
 
-  /** The number of the last block that begins at or before `index`; NaN for none. */
-  #find(index: Index): number {
+  /** The slot of the last block that begins at or before `index`; null for none. */
+  #slotOf(index: Index): number | null {
     const oldest = this.#oldest
     const begun = partitionPoint(this.#next - oldest, at => this.#first[(oldest + at) % blocksMax]! <= index)
-    return begun > 0 ? oldest + begun - 1 : Number.NaN
+    return begun > 0 ? (oldest + begun - 1) % blocksMax : null
   }
 }
