@@ -164,12 +164,14 @@ t.test('a live query reads a record again whose revision now stands for another 
   })
 )
 
-for (const [kind, successor] of [
-  ['lock', 'lock'],
-  ['lease', 'lock'],
-  ['lease', 'lease']
+for (const [release, kind, successor] of [
+  ['pending', 'lock', 'lock'],
+  ['late', 'lock', 'lock'],
+  ['repeated', 'lock', 'lock'],
+  ['repeated', 'lease', 'lock'],
+  ['repeated', 'lease', 'lease']
 ]) {
-  t.test(`the repeated release of a ${kind} spares a ${successor} that has got the same lease id`, t =>
+  t.test(`the ${release} release of a ${kind} spares a ${successor} that has got the same lease id`, t =>
     new Site(1).run(async site => {
       const { db, other } = site
       const leaseId = async () => (await other.leases.list().next()).value?.id
@@ -182,13 +184,16 @@ for (const [kind, successor] of [
       const handle = await (kind === 'lock' ? db.lock('l', { ttl: '1h' }) : db.lease({ ttl: '1h' }))
       const id = await leaseId()
       site.network.cut('db', 'n1')
-      await handle[Symbol.asyncDispose]()
-      await site.sleep(25_000)
+      const write = release === 'pending' && db.put('in the same tick', '')
+      if (release !== 'late') await handle[Symbol.asyncDispose]()
+      if (release === 'repeated') await site.sleep(25_000)
       rollBack()
       await site.sleep(5000)
       await (successor === 'lock' ? other.lock('l', { ttl: '1h' }) : other.lease({ ttl: '2h' }))
       t.equal(await leaseId(), id)
       site.network.heal('db', 'n1')
+      await write
+      if (release === 'late') await db.get('k').then(() => handle[Symbol.asyncDispose]())
       await site.sleep(45_000)
       t.equal(await leaseId(), id)
     })

@@ -115,6 +115,7 @@ export class Acquisition {
     const sentAt = leases.now()
     const ttl = ttlOf(this.#request.ttl)
     const unlock: Removal = options => queue.leave(name, options, permits)
+    const { disconnected } = leases
     leases.joining.set(unlock, sentAt + ttl)
     const abandon = (error: unknown): never => {
       leases.joining.delete(unlock)
@@ -134,7 +135,8 @@ export class Acquisition {
       .finally(() => this.#beginWait())
       .catch(abandon)
     this.#lease = lease
-    lease.removal = unlock
+    const exists = (options: CallOptions) => queue.has(name, options, permits)
+    lease.removal = leases.releaseOf({ disconnected, exists, delete: unlock }, lease.id)
     leases.joining.delete(unlock)
     lease.onEnd(why => this.#attemptEnded.abort(() => lockLostError(why)))
     try {

@@ -54,7 +54,7 @@ const marginShare = 0.1
 export class AutoRenewedLease implements Lease {
   readonly id: number
   readonly ttl: number
-  /** A lock sets it from the start, to the deletion of its key. Other leases get one when they are revoked. */
+  /** A lock sets it from the start, to its release. Other leases get one when they are revoked. */
   removal: Removal | undefined
   /** The key of the lock, once that is held. */
   heldKey: Uint8Array | undefined

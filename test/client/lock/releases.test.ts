@@ -30,6 +30,47 @@ t.test('a release outlasts an outage that is longer than the ttl', async t => {
   t.equal((await sim.end(db.leases.list().next())).done, true)
 })
 
+for (const isRestarted of [false, true]) {
+  t.test(`keys on the lease of a lock end together with it${isRestarted ? ', after a restart' : ''}`, async t => {
+    const { sim, db: other, node } = await start()
+    const ends: ((held: Held, db: typeof other) => Promise<unknown>)[] = [
+      held => held.release(),
+      held => t.rejects(held.release({ signal: AbortSignal.abort() })).then(() => held.release()),
+      (_held, db) => db.close(),
+      (held, db) => Promise.all([held.release(), db.close()])
+    ]
+    for (const end of ends) {
+      for (const isPermit of [false, true]) {
+        const { db } = sim.client()
+        const held = await sim.end(isPermit ? db.semaphore('s', 1).acquire({ ttl }) : db.lock('l', { ttl }))
+        const lease = (await sim.end(db.get(held.key)))!.leaseId
+        const { revision } = await sim.end(db.put('attached', '', { lease }))
+        if (isRestarted) {
+          node.crash('killed')
+          node.start()
+        }
+        await sim.end(end(held, db))
+        t.equal(await sim.end(other.count()), 0)
+        t.equal(await sim.end(other.leases.ttl(lease)), null)
+        t.equal((await sim.end(other.txn().commit())).revision, revision + 1, 'both keys end at one revision')
+      }
+    }
+  })
+}
+
+t.test('an aborted release keeps the fate of the other calls of its signal', async t => {
+  const { sim, db } = await start()
+  const lock = await sim.end(db.lock('l'))
+  const aborting = new AbortController()
+  const { signal } = aborting
+  const write = db.put('k', '', { signal })
+  await sim.rest(0.1)
+  aborting.abort()
+  await sim.rejection(write)
+  t.equal(await sim.rejection(lock.release({ signal })), signal.reason)
+  t.equal(signal.reason.fate, 'unknown')
+})
+
 t.test('a call that fails after its key was stored holds nothing', async t => {
   const { sim, db, node } = await start()
   const { memoryNetwork } = sim.cluster

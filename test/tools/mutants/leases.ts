@@ -65,8 +65,8 @@ export const leases: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/client/lock/leases.ts',
-        find: 'await removal(options)\n',
-        replace: 'await new Promise(() => removal(options))\n'
+        find: 'await attempt\n',
+        replace: 'await new Promise(() => attempt)\n'
       }
     ],
     by: { faults: ['delay'] }
