@@ -134,3 +134,11 @@ void t.test('a stop that a handler only begins waits for that handler too', asyn
   await q.sim.rest(3000)
   t.same(await q.sim.end(q.queue.counts()), noJobs)
 })
+
+void t.test('the only handler can await stop as its first step', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add('x'))
+  const { worker } = q.work((): Promise<void> => worker.stop())
+  await q.sim.rest(3000)
+  t.same(await q.sim.end(q.queue.counts()), noJobs)
+})
