@@ -129,3 +129,12 @@ t.test('a lock whose key was rewritten is released, and one whose key was delete
     [false, true, false]
   )
 })
+
+t.test('a lease is revoked although a listener of its end closes the client', async t => {
+  const { sim, db } = await start()
+  const lease = await sim.end(db.lease({ ttl }))
+  await sim.end(db.put('k', '', { lease }))
+  lease.lost.addEventListener('abort', () => void db.close())
+  await sim.end(lease.revoke())
+  t.equal(await sim.end(sim.client().db.count()), 0)
+})
