@@ -1,6 +1,6 @@
 // A copy of a data directory leaves the backup of its original alone, and a node that has moved continues it.
 import { t } from 'tap'
-import { readLineage } from '../../lib/backup/objects/lineage.ts'
+import { readBackupHead, readLineage, writeBackupHead } from '../../lib/backup/objects/lineage.ts'
 import { BackupHistory } from '../helpers/sim/backups/backup-history.ts'
 import { cloneNode, copyDirectory, moveNode } from '../helpers/sim/backups/mistake-episodes.ts'
 
@@ -52,3 +52,26 @@ t.test('a node with another secret waits for silence, unless the backup is close
   await history.finish(node.stop())
   t.equal(await waitsWith(3), false)
 })
+
+t.test(
+  'a copy is refused beside a release whose head names no addresses, and an upgraded node does not wait',
+  async t => {
+    const history = await idleNode()
+    const { reader, current, shared } = history
+    current.crash()
+    await history.pass(1_000)
+    const owner = (await readLineage(reader)).at(-1)!
+    const head = { ...(await readBackupHead(reader, owner))!, addresses: undefined }
+    const copy = cloneNode(history)
+    copy.start()
+    for (let nonce = 1; nonce <= 8; nonce++) {
+      await writeBackupHead(reader, owner, { ...head, nonce })
+      await history.pass(shared.pace.headMs)
+    }
+    t.match(copy.uploader!.status, { refused: true, problem: /so its cluster is a copy/ })
+    await history.finish(copy.stop())
+    current.start()
+    await history.awaitRestorable()
+    t.notMatch(current.nodes[0]!.warnings.join('\n'), /not a copy/)
+  }
+)

@@ -30,6 +30,11 @@ export class MovedAddresses {
     this.#beforeMove = history.findLast(({ members }) => members.some(isOld))
   }
 
+  /** The log has an earlier address of this node. */
+  get hasMoved(): boolean {
+    return this.#beforeMove !== undefined
+  }
+
   advertisedBy(member: MemberKey): string | undefined {
     return this.#parts.peers.advertisedBy(member)
   }
