@@ -17,11 +17,17 @@ async function withCompactedLogs(): Promise<SimClients> {
   await sim.end(db.close())
   if (!(await cluster.runAsync(30_000, () => cluster.nodes.every(({ log }) => log!.base.index > 0))))
     throw new Error('a log is not compacted')
+  await sim.rest(1_000)
   return sim
 }
 
+function hasState({ node }: SimNode): boolean {
+  return node?.raft.status.awaitsSnapshot === false
+}
+
 function restartUnreadable(node: SimNode): void {
-  node.crash('power')
+  // A power failure could undo the compaction of the log.
+  node.crash('killed')
   node.disk.settings.readErrorChance = 1
   node.start()
 }
@@ -32,9 +38,9 @@ for (const outageMs of [15_000, 250_000]) {
     const { cluster } = sim
     for (const node of cluster.nodes) restartUnreadable(node)
     await cluster.runAsync(outageMs)
-    t.ok(cluster.leader === null, 'no node leads without a state')
+    t.notOk(cluster.nodes.some(hasState))
     for (const { disk } of cluster.nodes) disk.settings.readErrorChance = 0
-    t.ok(await cluster.runAsync(40_000, () => cluster.leader !== null), `a node leads with seed ${seed}`)
+    t.ok(await cluster.runAsync(45_000, () => cluster.nodes.every(hasState)), `all recover with seed ${seed}`)
     t.equal(await sim.end(sim.client().db.count({ prefix: 'key ' })), keyCount)
   })
 }

@@ -1,6 +1,6 @@
 // Finds out who awaits a call, so that `worker.stop` does not wait for a handler that is waiting for it.
 //
-// `AsyncLocalStorage` would tell who has made the call, but a handler may also begin a stop that other code awaits
+// `AsyncLocalStorage` would identify the caller, but a handler may also begin a stop that other code awaits
 // before it closes the client. That stop must wait for the handler. Before Node 24, it also slows down every promise.
 
 /**
