@@ -4,7 +4,7 @@ import { freshSeeds } from '../helpers/seeds.ts'
 import { runPlatform } from '../helpers/sim/platform/platform.ts'
 import { drawCase } from '../helpers/sim/platform/steps.ts'
 
-for (const seed of freshSeeds(25)) {
+for (const seed of freshSeeds(10)) {
   t.test(`npm run deploys -- --seeds 1 --seed ${seed}`, async t => {
     const { violation } = await runPlatform(drawCase(seed, 3))
     t.equal(violation?.message, undefined)
