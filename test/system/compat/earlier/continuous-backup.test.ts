@@ -3,14 +3,14 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type Test, t } from 'tap'
-import { startStore } from '../../../lib/embedded/embed.ts'
-import { ReplicatedMachine } from '../../../lib/state/replicated-machine.ts'
-import { freeBasePort } from '../../helpers/cluster/free-base-port.ts'
-import { runCommand } from '../../helpers/cluster/run-command.ts'
-import { until } from '../../helpers/time/awaited.ts'
-import { releasedProgram, releases } from './released-program.ts'
+import { startStore } from '../../../../lib/embedded/embed.ts'
+import { ReplicatedMachine } from '../../../../lib/state/replicated-machine.ts'
+import { freeBasePort } from '../../../helpers/cluster/free-base-port.ts'
+import { runCommand } from '../../../helpers/cluster/run-command.ts'
+import { until } from '../../../helpers/time/awaited.ts'
+import { releasedProgram, releaseNamed } from '../released-program.ts'
 
-const release = releases.find(commit => commit.startsWith('43e806fe'))
+const release = releaseNamed('43e806fe')
 const options = { id: 'n1', listen: '127.0.0.1:0', ballast: '0' }
 
 /** These releases can return only before machine version 4. In a rolling upgrade, their own nodes hold it back. */
@@ -21,9 +21,9 @@ function holdVersionBack(t: Test): void {
   t.teardown(() => Object.defineProperty(prototype, 'versionMax', original))
 }
 
-t.test('a backup of 43e806fe', { skip: release === undefined && 'another release is tried today' }, async t => {
+t.test('a backup of 43e806fe', async t => {
   holdVersionBack(t)
-  const { directory } = await releasedProgram(release!)
+  const { directory } = await releasedProgram(release)
   const entry = pathToFileURL(join(directory, 'dist/lib/server/embed.js')).href
   const released = (await import(entry)) as { readonly startStore: typeof startStore }
   const root = t.testdir({ backup: {} })
@@ -76,12 +76,11 @@ t.test('a backup of 43e806fe', { skip: release === undefined && 'another release
   t.ok((await next.db.put('a', '1')).revision > last + 2 ** 31)
 })
 
-const ephemeralRelease = releases.find(commit => commit.startsWith('0e02a7e0'))
-const skip = ephemeralRelease === undefined && 'another release is tried today'
+const ephemeralRelease = releaseNamed('0e02a7e0')
 
-t.test('an ephemeral cluster of 0e02a7e0', { skip }, async t => {
+t.test('an ephemeral cluster of 0e02a7e0', async t => {
   holdVersionBack(t)
-  const { directory } = await releasedProgram(ephemeralRelease!)
+  const { directory } = await releasedProgram(ephemeralRelease)
   const entry = pathToFileURL(join(directory, 'dist/lib/server/embed.js')).href
   const released = (await import(entry)) as { readonly startStore: typeof startStore }
   const root = t.testdir({ backup: {} })
