@@ -59,9 +59,12 @@ export interface Testimony {
 }
 
 const isPosition = (key: string): boolean => /^(?:due[+/]|(?:line|active|running|dead)\/)/.test(key)
-/** These keys change no job. The model judges tickets and the state of groups by the starts that follow from them. */
+/**
+ * These keys change no job. The model judges tickets and the state of groups by the starts that follow from them. The
+ * lock `idle` belongs to the workers of 0.2.1.
+ */
 const isAuxiliary = (key: string): boolean =>
-  /^(?:due[.,]|\0lock\0lookout\0|(?:turn|held|rate|result|cancel|reserve|rest)\/)/.test(key)
+  /^(?:due[.,]|\0lock\0(?:lookout|idle)\0|(?:turn|held|rate|result|cancel|reserve|rest)\/)/.test(key)
 const workOf = ({ data }: JobRecord): Work => JSON.parse(decodeText(data)) as Work
 
 /** The state of the model after a revision. */
