@@ -229,7 +229,8 @@ function withReadAhead(state: DispatchState, read: QueueFront, readMs: number, m
   const front = dueFrontOf(read, phase.limit, moment.time, () => false)
   const due = front.due.filter(({ key }) => !phase.claimedKeys.has(key))
   if (!due.every(isClaimable) || due.some(leftBy(state, moment))) return state
-  // At a follower, a claim takes twice as long as a read. A claim that was held up further has outlasted the read.
+  // The worker can use this read only once the claim has returned, so the grace period begins then. A claim normally
+  // takes at most twice as long as a read, through a follower. A slower claim must not make an old read count as fresh.
   const freshUntil = Math.max(lastRead.freshUntil, Math.min(moment.now, lastRead.at + 2 * readMs) + graceMs)
   return withRead(state, { ahead: { ...front, due }, isComplete: false, readMs, freshUntil })
 }
