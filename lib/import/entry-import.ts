@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { StrettoError } from '../base/errors/errors.ts'
 import type { Client } from '../client/client.ts'
 import { putValue } from '../client/put-value.ts'
-import { WriteSeries } from '../client/write/write-series.ts'
+import { allWrites, WriteSeries } from '../client/write/write-series.ts'
 import { keyText } from '../protocol/kv/key-text.ts'
 import { JobImport } from '../queue/bulk/import-jobs.ts'
 import { GroupedJobs, roleOf } from '../queue/bulk/put-job.ts'
@@ -111,7 +111,7 @@ export class EntryImport {
     const deadline = performance.now() + this.#terms.timeoutMs
     const entries = batch.filter(({ isLeased }) => !isLeased)
     const writes = entries.map(entry => this.#writeEntry(entry, deadline))
-    const outcomes = await this.#series.all(writes, outcome => outcome === 'imported')
+    const outcomes = await allWrites(this.#series, writes, outcome => outcome === 'imported')
     for (const [at, entry] of entries.entries()) this.#record(entry, outcomes[at]!)
     this.leased += batch.length - entries.length
   }

@@ -9,7 +9,7 @@ import { putValue } from '../client/put-value.ts'
 import { endOfPrefix } from '../client/values/encoding.ts'
 import { reservedRangeOf } from '../client/values/reserved-keys.ts'
 import { type ReplayedChange, replayChanges } from '../client/watch/key-changes.ts'
-import { WriteSeries } from '../client/write/write-series.ts'
+import { allWrites, WriteSeries } from '../client/write/write-series.ts'
 import { batchesOf } from '../import/batches.ts'
 import { indexRefusalOf } from '../import/index-refusal.ts'
 import type { KeyRange, LeaseId } from '../protocol/kv/fields.ts'
@@ -96,7 +96,7 @@ export class PutBack {
     entries: readonly EarlierEntry[],
     put: (entry: EarlierEntry, at: number) => Promise<PutBackOutcome>
   ): Promise<(readonly [EarlierEntry, PutBackOutcome])[]> {
-    const outcomes = await this.#series.all(entries.map(put), outcome => outcome === 'restored')
+    const outcomes = await allWrites(this.#series, entries.map(put), outcome => outcome === 'restored')
     return entries.map((entry, at) => [entry, outcomes[at]!])
   }
 

@@ -1,7 +1,7 @@
 // `history`: the earlier changes of a key, as far as the nodes keep them.
 import { rejectUnknownOptions } from '../../base/arguments.ts'
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors/errors.ts'
+import { hasCode } from '../../base/errors/errors.ts'
 import { type CallOptions, type GetOptions, knownOptions } from '../options.ts'
 import type { Entry, Reading } from '../results.ts'
 import type { Key } from '../values/encoding.ts'
@@ -62,5 +62,5 @@ export async function* history<V>(
 }
 
 function throwUnlessCompacted(error: unknown): void {
-  if (!(error instanceof StrettoError && error.code === 'COMPACTED')) throw error
+  if (!hasCode(error, 'COMPACTED')) throw error
 }

@@ -2,19 +2,15 @@
 //
 // A key enters the set only together with its comparisons, and `toComparisons` asserts that none is missing. A commit
 // without one of them would be applied although its function has decided on an outdated value.
-import { assert } from '../../base/assert.ts'
-import { isBytes } from '../../base/bytes.ts'
+import { AssertionError } from '../../base/assert.ts'
 import type { PackedComparison } from '../../protocol/kv/commands.ts'
 import type { KeyRead } from '../contention/key-read.ts'
 import type { RawEntry } from '../store-requests.ts'
-import { toBinaryString } from '../values/encoding.ts'
 
 /** The reads of one run. Keys have their full names, with one character for each byte. */
 export class ReadSet {
   readonly #keys: Map<string, KeyRead>
   readonly #comparisons: PackedComparison[]
-  /** The comparisons that queries have added, as text. */
-  #queryComparisons: Set<string> | undefined
 
   /** @param original - The new set begins as a copy of it. */
   constructor(original?: ReadSet) {
@@ -50,20 +46,10 @@ export class ReadSet {
     this.#comparisons.push(...comparisons)
   }
 
-  /** Several queries often depend on the same entries of an index, which must not use up the limits of the commit. */
-  addQuery(reads: readonly KeyRead[], comparisons: readonly PackedComparison[]): void {
-    this.addKeys(reads)
-    const known = (this.#queryComparisons ??= new Set())
-    for (const comparison of comparisons) {
-      const text = textOf(comparison)
-      if (!known.has(text)) this.#comparisons.push(comparison)
-      known.add(text)
-    }
-  }
-
   toComparisons(): readonly PackedComparison[] {
+    // `assert` would add its formatting of values to the bundle for web pages.
     for (const { comparisons } of this.#keys.values())
-      assert(comparisons.some(fixesValue), 'a commit compares each key that its run has read')
+      if (!comparisons.some(fixesValue)) throw new AssertionError('a commit compares each key that its run has read')
     return this.#comparisons
   }
 
@@ -80,10 +66,4 @@ export class ReadSet {
 
 function fixesValue({ target, relation }: PackedComparison): boolean {
   return relation === 'eq' && (target === 'modRevision' || target === 'value')
-}
-
-function textOf({ target, relation, from, to, operand }: PackedComparison): string {
-  return JSON.stringify(
-    [target, relation, from, to, operand].map(part => (isBytes(part) ? toBinaryString(part) : part))
-  )
 }

@@ -11,19 +11,23 @@ export class WriteSeries {
   changed = 0
   /** The call ends with the write that it is making. */
   isAtLastWrite = false
+}
 
-  /** Like `Promise.all`, but no write is still on its way when it rejects, and an unknown outcome has priority. */
-  async all<T>(writes: readonly Promise<T>[], isChange: (result: T) => boolean = Boolean): Promise<T[]> {
-    const results: T[] = []
-    const errors: unknown[] = []
-    for (const outcome of await Promise.allSettled(writes)) {
-      if (outcome.status === 'fulfilled') results.push(outcome.value)
-      else errors.push(outcome.reason)
-    }
-    this.changed += results.filter(isChange).length
-    if (errors.length === 0) return results
-    throw errors.find(error => error instanceof StrettoError && error.fate === 'unknown') ?? errors[0]
+/** Like `Promise.all`, but no write is still on its way when it rejects, and an unknown outcome has priority. */
+export async function allWrites<T>(
+  series: WriteSeries,
+  writes: readonly Promise<T>[],
+  isChange: (result: T) => boolean = Boolean
+): Promise<T[]> {
+  const results: T[] = []
+  const errors: unknown[] = []
+  for (const outcome of await Promise.allSettled(writes)) {
+    if (outcome.status === 'fulfilled') results.push(outcome.value)
+    else errors.push(outcome.reason)
   }
+  series.changed += results.filter(isChange).length
+  if (errors.length === 0) return results
+  throw errors.find(error => error instanceof StrettoError && error.fate === 'unknown') ?? errors[0]
 }
 
 /**

@@ -2,7 +2,15 @@
 // and which needs no login.
 import type { Env } from '../../base/env.ts'
 import type { ClientNet, Closed } from '../../network/net.ts'
-import { claimRank, clientFrameKind, framesOf, readErrorReply, readWelcome, writeHello } from '../../protocol/client.ts'
+import {
+  claimRank,
+  clientFrameKind,
+  framesOf,
+  readClaim,
+  readErrorReply,
+  readWelcome,
+  writeHello
+} from '../../protocol/client.ts'
 import { nodeRequestTimeoutMs } from '../membership/cluster-access.ts'
 import type { AddressAnswer } from './lone-start.ts'
 
@@ -36,7 +44,8 @@ export async function askAddress(
     return { kind: 'claim', claim: { clusterId, nodeId, rank: claimRank.member, startId: 0 } }
   }
   if (frame?.[4] !== clientFrameKind.refused) return { kind: 'silent', reason: 'another program answers' }
-  const { code, text, claim } = readErrorReply(frame)
+  const { code, text } = readErrorReply(frame)
+  const claim = readClaim(frame)
   if (claim !== undefined) return { kind: 'claim', claim }
   return code === 'UNAVAILABLE' ? { kind: 'vacant' } : { kind: 'silent', reason: text }
 }

@@ -4,7 +4,7 @@ import { checkList, rejectUnknownOptions } from '../../base/arguments.ts'
 import { type CallOptions, knownOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
-import { runSeries } from '../../client/write/write-series.ts'
+import { allWrites, runSeries } from '../../client/write/write-series.ts'
 import { leaving, operationsOf, withWrites } from '../format/job-moves.ts'
 import { decodeTerms, type JobState, recordOf } from '../format/job-record.ts'
 import { idOfPosition, isReplacementKey, jobKey, parseWaiting } from '../format/queue-keys.ts'
@@ -30,7 +30,10 @@ export async function retryDeadJobs(scope: JobScope, options: CallOptions): Prom
     const call = { ...options, signal }
     for (let at = 0; at < dead.length; at += batchSize) {
       const batch = dead.slice(at, at + batchSize)
-      await series.all(batch.map(({ id }) => StagedJobs.transact(scope.jobs, staged => staged.retry(id), call)))
+      await allWrites(
+        series,
+        batch.map(({ id }) => StagedJobs.transact(scope.jobs, staged => staged.retry(id), call))
+      )
     }
     return series.changed
   })
@@ -64,7 +67,10 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
       for (let batch: Position[] = []; batch.length + positions.length > 0; ) {
         const next = withoutSchedules(scope, positions.splice(0, batchSize), call)
         next.catch(() => {})
-        await series.all(batch.map(position => remove(position, call)))
+        await allWrites(
+          series,
+          batch.map(position => remove(position, call))
+        )
         batch = await next
       }
     }

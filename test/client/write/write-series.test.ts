@@ -5,7 +5,7 @@ import * as v from 'valibot'
 import { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Client } from '../../../lib/client/client.ts'
 import { abortReason } from '../../../lib/client/core/call.ts'
-import { runSeries, WriteSeries } from '../../../lib/client/write/write-series.ts'
+import { allWrites, runSeries, WriteSeries } from '../../../lib/client/write/write-series.ts'
 import { createCollection } from '../../../lib/collection/collection.ts'
 import { createQueue } from '../../../lib/queue/queue.ts'
 import { type SimClient, SimClients } from '../../helpers/sim/sim-clients.ts'
@@ -53,7 +53,10 @@ for (const [changes, { prepare, call }] of Object.entries(calls)) {
 
 t.test('a write with an unknown outcome has priority over one that was refused before it', async t => {
   const errors = (['not-applied', 'unknown'] as const).map(fate => new StrettoError('TIMED_OUT', 'late', { fate }))
-  const all = new WriteSeries().all(errors.map(error => Promise.reject(error)))
+  const all = allWrites(
+    new WriteSeries(),
+    errors.map(error => Promise.reject(error))
+  )
   t.equal(await all.catch((error: unknown) => error), errors[1])
 })
 

@@ -35,7 +35,7 @@ export const contention: readonly Mutant[] = [
   ),
   inContention(
     'pipelined-lookup-gives-a-false-revision',
-    without('lib/client/txn/transaction-attempt.ts', 'this.source.pipelined!.guard(reads[0]!.key, entry)')
+    without('lib/collection/query/compared-reads.ts', 'pipelined!.guard(read.key, entry)')
   ),
   inContention('pipelined-error-is-not-confirmed', {
     file: 'lib/client/txn/run-attempts.ts',
