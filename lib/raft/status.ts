@@ -76,7 +76,7 @@ export class StatusView implements Status {
   }
 
   get leadsUntil(): number {
-    return this.#state.leaderState?.quorumCheckAt ?? Number.NEGATIVE_INFINITY
+    return this.#state.leaderState?.leadsUntil ?? Number.NEGATIVE_INFINITY
   }
 
   get quorumContactAt(): number {
