@@ -74,7 +74,7 @@ export const stalls: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/raft/state.ts',
-        find: 'deferralTimeouts * this.config.electionTimeoutMsMax',
+        find: 'Math.max(this.lastLeaderContactAt, this.unhealthySince)',
         replace: 'Number.POSITIVE_INFINITY'
       }
     ],
