@@ -12,7 +12,8 @@ t.setTimeout(600_000 + runs * 100)
 for (const [name, options] of [
   ['with corrupt logs', { corruption: true }],
   ['with leases', { leases: true, speeds: [0.9, 1, 1.1] }],
-  ['with both', { corruption: true, leases: true }]
+  ['with both', { corruption: true, leases: true }],
+  ['with leases and slow writes', { slowWrites: true, leases: true, speeds: [0.9, 1, 1.1] }]
 ] as const) {
   t.test(`members that change and restart, ${name}`, async t => {
     const seen = { leaders: 0, commits: 0, leases: 0, reads: 0 }
@@ -20,7 +21,8 @@ for (const [name, options] of [
       const schedule = new RandomSchedule({ count: 1 + (seed % 5), seed, ...options })
       const { checker } = schedule.cluster
       try {
-        schedule.run(events)
+        // An event among slow writes covers more time, so it takes longer.
+        schedule.run('slowWrites' in options ? events / 2 : events)
         schedule.heal()
       } catch (error) {
         return t.fail(`SEED=${seed} FC_RUNS=1: ${(error as Error).message}`)

@@ -1,6 +1,10 @@
 // A leader is found and kept where disks are slow or voters far apart, and a distant follower can read.
+import fc from 'fast-check'
 import { t } from 'tap'
 import { DelayedCluster, type Delays } from '../helpers/raft/delayed-cluster.ts'
+import { runElection } from '../helpers/raft/distant-election.ts'
+import { quorumWriteMs, slowElectionPlans } from '../helpers/raft/slow-election-plans.ts'
+import { reportCases } from '../tools/runner/property-cases.ts'
 
 const hasLeader = (cluster: DelayedCluster) => (): boolean => cluster.leader !== undefined
 
@@ -18,7 +22,7 @@ function electionTimes(delays: Delays): number[] {
 
 for (const [title, delays, mostMs] of [
   ['fast', { writeMs: 5, oneWayMs: 0 }, 2_500],
-  ['with writes that take 0.9 s', { writeMs: 900, oneWayMs: 0 }, 20_000],
+  ['with writes that take 0.9 s', { writeMs: 900, oneWayMs: 0 }, 3_500],
   ['between continents', { writeMs: 5, oneWayMs: 140 }, 6_000]
 ] as const) {
   t.test(`an election ends: ${title}`, async t => {
@@ -26,6 +30,21 @@ for (const [title, delays, mostMs] of [
     t.ok(times.at(-1)! < mostMs, `at most after ${times.at(-1)} ms, half of them after ${times[25]} ms`)
   })
 }
+
+t.test(
+  'each election ends whatever the speed of each disk, and most take two writes of the fastest quorum',
+  async t => {
+    const numRuns = Number(process.env['FC_RUNS'] ?? 200)
+    let quick = 0
+    const property = fc.property(slowElectionPlans(6_000), plan => {
+      // Rivals can split the votes of any number of terms, so a single election has no such limit.
+      if (runElection(plan).ms < 2_500 + 2.5 * quorumWriteMs(plan)) quick++
+    })
+    fc.assert(property, { numRuns })
+    t.ok(quick > 0.8 * numRuns, `${quick} of ${numRuns} were that quick`)
+    reportCases(t, numRuns)
+  }
+)
 
 t.test('a read at a follower succeeds although its answer takes longer than an election timeout', async t => {
   const cluster = new DelayedCluster({ count: 3 }, { writeMs: 5, oneWayMs: 170 })
@@ -59,7 +78,7 @@ t.test('a leader with steady writes stays although the disks of its followers ar
   cluster.pass(1_000)
   const leader = cluster.leader!
   const { term } = leader.core.status
-  cluster.writeMs = 3_000
+  cluster.writeMsOf = () => 3_000
   for (let write = 0; write < 200; write++) {
     cluster.put(leader)
     cluster.pass(50)

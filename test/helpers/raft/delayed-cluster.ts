@@ -1,7 +1,7 @@
 // A cluster of cores whose writes and messages take time.
 import type { Persist } from '../../../lib/raft/interface.ts'
 import type { Envelope } from '../../../lib/raft/message.ts'
-import { CoreCluster, type CoreClusterOptions } from './raft-cluster.ts'
+import { CoreCluster, type CoreClusterOptions, type Member } from './raft-cluster.ts'
 
 export interface Delays {
   readonly writeMs: number
@@ -10,7 +10,8 @@ export interface Delays {
 
 /** Time advances in steps of a millisecond. The inherited `run` and `settle` still deliver without a delay. */
 export class DelayedCluster extends CoreCluster {
-  writeMs: number
+  /** Returns how long a write takes that begins now. */
+  writeMsOf: (member: Member) => number
   /** Returns how many whole milliseconds a message takes; Infinity if it is lost. */
   delayOf: (envelope: Envelope) => number
   readonly #durableAt = new WeakMap<Persist, number>()
@@ -20,7 +21,7 @@ export class DelayedCluster extends CoreCluster {
 
   constructor(options: CoreClusterOptions, { writeMs, oneWayMs }: Delays) {
     super(options)
-    this.writeMs = writeMs
+    this.writeMsOf = () => writeMs
     this.delayOf = () => oneWayMs
   }
 
@@ -48,8 +49,9 @@ export class DelayedCluster extends CoreCluster {
 
   /** Decides when the new writes end, and when the new messages arrive. */
   #schedule(): void {
-    for (const { writes } of this.members.values())
-      for (const write of writes) if (!this.#durableAt.has(write)) this.#durableAt.set(write, this.now + this.writeMs)
+    for (const member of this.members.values())
+      for (const write of member.writes)
+        if (!this.#durableAt.has(write)) this.#durableAt.set(write, this.now + this.writeMsOf(member))
     for (const envelope of this.network.splice(0)) {
       const step = this.#steps + Math.max(1, this.delayOf(envelope))
       if (Number.isFinite(step)) this.#arrivals.set(step, [...(this.#arrivals.get(step) ?? []), envelope])

@@ -31,6 +31,26 @@ t.test('the run itself is accepted', async t => {
   t.ok(follower.steps > 500, `${follower.steps} steps`)
 })
 
+t.test('a candidate may win with a vote that arrives during its next pre-vote', async t => {
+  const follower = new RunFollower()
+  const inPreVote = new Set<string>()
+  let lateWins = 0
+  const reporter = new CoreStepReporter(step => {
+    follower.follow(step)
+    const candidacy = `${step.nid} ${step.state.term}`
+    if (step.role === 'StateCandidate' && isSent('MsgPreVote')(step)) inPreVote.add(candidacy)
+    if (step.name === 'BecomeLeader' && inPreVote.has(candidacy)) lateWins++
+  })
+  // Each majority needs one of the slow disks.
+  const schedule = [
+    ...[0, 1, 2].map(node => ({ at: 1_900, kind: 'slow-disk', node, ms: 20_000, amount: 1_000 }) as const),
+    ...[2_000, 9_000, 16_000].map(at => ({ at, kind: 'crash', node: 'leader', ms: 3_000, amount: 0 }) as const)
+  ]
+  await runSeed({ seed: 1, nodes: 5, clients: 1, faults: [], schedule, durationMs: 22_000, steps: reporter })
+  t.equal(follower.refusal, null)
+  t.ok(lateWins > 0, `${lateWins} candidates won late`)
+})
+
 t.test(
   'a candidate that hears of a leader in the turn in which its vote becomes durable asks for no votes',
   async t => {

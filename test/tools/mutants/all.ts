@@ -24,6 +24,7 @@ import { recovery } from './recovery.ts'
 import { replication } from './replication.ts'
 import { resumption } from './resumption.ts'
 import { scenarios } from './scenarios.ts'
+import { slowVotes } from './slow-votes.ts'
 import { smallClusters } from './small-clusters.ts'
 import { snapshots } from './snapshots.ts'
 import { stalls } from './stalls.ts'
@@ -40,6 +41,7 @@ import { yielding } from './yielding.ts'
 export const planted: readonly Mutant[] = [
   ...elections,
   ...yielding,
+  ...slowVotes,
   ...replication,
   ...recovery,
   ...state,
@@ -80,5 +82,5 @@ export const planted: readonly Mutant[] = [
 export const checkedInvariants: readonly string[] = [
   'IS1 IS2 IS3 IS4 IS5 IS6 IS7 IS8 IS9 IS10 IP1 IP2 IP3 IP4 IC1 IC2 IA1 IA2 IA3 IA4 IA6 ID1 ID4 ID5 ID7 ID8 ID9 ID10 IX1 IX4 IK1 IK2 IK3 IK4 IK5 IO1',
   'IE1 IE2 IE3 IE4 IE5 IQ1 IQ2',
-  'IB1 IB2 IB3 IB4 IV1 IV2 IV3 IL1 IL2 IL3 IL4 IL5 IL6 IL7 IL8 IL9 IL11 IL12 IL13 IL14 IL15 IL16 IL17 IF1 IF2 IF3 IF4 IU1 IU2 IR1 IR2 IW1 IW2 IW3 IW4 IW5 IW6'
+  'IB1 IB2 IB3 IB4 IV1 IV2 IV3 IL1 IL2 IL3 IL4 IL5 IL6 IL7 IL8 IL9 IL11 IL12 IL13 IL14 IL15 IL16 IL17 IL20 IF1 IF2 IF3 IF4 IU1 IU2 IR1 IR2 IW1 IW2 IW3 IW4 IW5 IW6'
 ].flatMap(codes => codes.split(' '))

@@ -190,7 +190,7 @@ export const elections: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/raft/election.ts',
-        find: 'state.vote = to\n    state.hardStateChanged = true',
+        find: 'state.voteFor(to)',
         replace: 'state.vote = to'
       }
     ],
@@ -203,8 +203,8 @@ export const elections: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/raft/state.ts',
-        find: 'if (!this.hardStateDurable || this.#held.length === 0) return',
-        replace: 'if (this.#held.length === 0) return'
+        find: 'if (!this.hardStateDurable) return',
+        replace: ''
       }
     ],
     by: { faults: [...commonFaults, 'slow-disk'] }

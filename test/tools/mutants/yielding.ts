@@ -52,7 +52,11 @@ export const yielding: readonly Mutant[] = [
     invariant: 'IL15',
     also: [],
     patches: [
-      { file: 'lib/raft/election.ts', find: "state.role !== 'pre-candidate'", replace: 'state.candidateState === null' }
+      {
+        file: 'lib/raft/election.ts',
+        find: 'state.candidateState?.pre !== true',
+        replace: 'state.candidateState === null'
+      }
     ],
     by: oneNode
   },

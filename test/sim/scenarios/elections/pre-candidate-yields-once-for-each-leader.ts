@@ -24,6 +24,7 @@ export function scenario(): void {
 
   answer(node.timeout(), true)
   expectRole('candidate', 'after it has won its pre-vote')
+  node.vote(3, status.term + 1, laterLog)
   node.timeout()
   expectRole('follower', 'in the first pre-vote that meets another')
   check(!campaignsAgainstOlderLog(), 'IL15', () => 'the node campaigns again right after it has yielded')
