@@ -41,11 +41,7 @@ void t.test('an ordered group keeps its order through failures, postponements, s
         if (seen.has(job.data) || !seen.add(job.data)) return null
         if (job.data === 1) return fail()
         if (job.data === 3) return job.postpone(500)
-        if (job.data === 5) {
-          // A handler that awaits the stop would keep its job.
-          void worker.stop({ timeout: 0 })
-          return never
-        }
+        if (job.data === 5) return worker.stop({ timeout: 0 }).then(() => never)
         return job.data === 6 ? crash() : null
       },
       { concurrency: 4, attempts: 2, ttl: '1s', backoff: 200 }
