@@ -65,18 +65,18 @@ async function followerHangs(): Promise<void> {
   await scene.until('IL6', 'a node with a working disk leads', () => well.some(leads))
 }
 
-/** All disks hang: the leader stays. */
+/** All disks hang: the leader stays, even when it is stuck. */
 async function allHang(): Promise<void> {
   const scene = new Scenario({ seed: 32, nodes: 3 })
   const leader = await scene.elect()
   await scene.write(leader)
-  const until = scene.now + 8_000
+  const until = scene.now + 15_000
   for (const { disk } of scene.others(leader)) disk.settings.hungUntil = until
   await scene.pass(5)
   leader.disk.settings.hungUntil = until
   const pending = scene.begin(leader, scene.nextProposal('y'))
   const { term } = leader.node!.raft.status
-  await scene.pass(7_000)
+  await scene.pass(14_000)
   const { status } = leader.node!.raft
   check(
     status.role === 'leader' && status.term === term,
