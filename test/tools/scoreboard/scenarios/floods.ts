@@ -7,6 +7,7 @@ import { achieved, duration, type Figures, incidents, labelled, type Scenario, t
 import { concurrently, Load } from '../testbed/load.ts'
 import { farMs, nearMs } from '../testbed/regions.ts'
 import { type Conditions, onStore, onTestbed, type Testbed } from '../testbed/testbed.ts'
+import { renewals } from './renewals.ts'
 
 /** The conditions of a phase stay until a later one changes them. Rate and wait count in its second half. */
 interface Phase extends Conditions {
@@ -31,6 +32,7 @@ const [near, far] = [{ roundTripMs: nearMs }, { roundTripMs: farMs }]
 const turningCostly = { cheap: { syncMs: 80, ms: 2_500 }, costly: { ruleMs: 20, ms: 5_000 } }
 
 export const floods: Scenarios = {
+  ...renewals,
   'cheap-puts-far': flood({ valueLength: 1, clients: 'BBBB', callers: 1_000, phases: { far: { ...far, ms: 6_000 } } }),
   'cheap-puts-slow-disk': flood({
     valueLength: 1,
