@@ -40,6 +40,7 @@ class Wire {
 class WireEnd implements Link {
   readonly wire: Wire
   readonly lane: string
+  readonly bytesReceived = 0
   handler: LinkHandler | null
   ended = false
   readonly #arrivals: Arrivals

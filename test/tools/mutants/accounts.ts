@@ -11,8 +11,8 @@ export const accounts: readonly Mutant[] = [
     'abandoned-write-keeps-its-bytes',
     'IQ1',
     'client/write/write-queue.ts',
-    'this.#flightBytes -=',
-    'if (!batch.abandoned) this.#flightBytes -='
+    'this.flightBytes -=',
+    'if (!batch.abandoned) this.flightBytes -='
   ),
   leak(
     'split-read-is-not-counted',
