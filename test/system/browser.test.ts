@@ -7,6 +7,7 @@ import { type JsonContext, jsonMachine, startNode, startStore } from '../../lib/
 import { bundle } from '../helpers/client/bundle.ts'
 import { chromiumFile, openPage, PageServer } from '../helpers/client/chromium.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
+import { TcpProxy } from '../helpers/node/tcp-proxy.ts'
 
 /** What runs in the page. `endpoints` is put before it. */
 const script = `
@@ -201,5 +202,50 @@ t.test(
     const { own, bob, ...next } = (await page.nextValue()) as { readonly own: number; readonly bob: number }
     t.equal(own, bob, 'each vote counted once')
     t.strictSame(next, { index: 2, event: 'bob has 1' })
+  }
+)
+
+/** Writes and reads a value that needs 5 s in each direction. */
+const slowScript = `
+import { connect } from './lib/client/browser.ts'
+const transfer = async call => {
+  const db = connect([endpoint], { timeout: '40s' })
+  const lock = await db.lock('page')
+  const result = await call(db).catch(error => error.code)
+  const isHeld = !lock.signal.aborted
+  await db.close()
+  await fetch('/told', { method: 'POST', body: JSON.stringify({ result, isHeld }) })
+}
+await transfer(async db => (await db.get('large')).value.length)
+await transfer(db => db.put('other', 'x'.repeat(1e6)).then(() => 'written'))
+`
+
+t.test(
+  'a web page gets and puts a value that takes longer than 3 s to arrive',
+  { skip: chromiumFile === null ? 'no Chromium here' : false },
+  async t => {
+    const page = await PageServer.start(t)
+    const dataDir = join(t.testdir({}), 'n1')
+    const store = await startStore({
+      id: 'n1',
+      listen: '127.0.0.1:0',
+      dataDir,
+      ballast: '0',
+      allowOrigin: [page.origin]
+    })
+    t.teardown(() => store.stop())
+    await store.db.put('large', 'x'.repeat(1e6))
+    const proxy = new TcpProxy(() => Number(store.address.split(':')[1]), 200_000)
+    await proxy.listen()
+    t.teardown(() => proxy.close())
+    const { text } = await bundle(`const endpoint = '127.0.0.1:${proxy.port}'\n${slowScript}`)
+    // The node reports its own address, at which the client would avoid the slow link.
+    const throughProxy = `globalThis.WebSocket = class extends WebSocket {
+      constructor(url, protocol) { super(url.replace(/:\\d+/, ':${proxy.port}'), protocol) }
+    };`
+    page.serve(throughProxy + text)
+    openPage(t, chromiumFile!, page.origin)
+    t.strictSame(await page.nextValue(), { result: 1e6, isHeld: true })
+    t.strictSame(await page.nextValue(), { result: 'written', isHeld: true })
   }
 )
