@@ -25,6 +25,7 @@ export type LifeEvent<Run> =
   /** A member has the id that this node has taken from DNS. `suffix` is random. */
   | { readonly kind: 'id-taken'; readonly suffix: string }
   | { readonly kind: 'restoring'; readonly reason: string }
+  | { readonly kind: 'asking'; readonly addresses: readonly string[] }
   | { readonly kind: 'verifying'; readonly reason: string }
   | { readonly kind: 'opened'; readonly run: Run }
   | { readonly kind: 'open-failed'; readonly error: Error }

@@ -47,7 +47,8 @@ import { type LifeAction, type LifeEvent, restartLines } from './events.ts'
 export type LifeOptions = DiscoveryOptions & { readonly dataDir: string }
 
 export type Phase<Run> =
-  | { readonly name: 'opening'; readonly isFirst: boolean }
+  /** A node that has only run alone ends this phase by asking the addresses in `asks` (`lone-start.ts`). */
+  | { readonly name: 'opening'; readonly isFirst: boolean; readonly asks?: readonly string[] }
   /** The node is no founder, or DNS has not shown the founders for certain yet. */
   | { readonly name: 'discovering'; readonly search: Search }
   | { readonly name: 'awaiting-init'; readonly search: Search }
@@ -163,7 +164,8 @@ export function phaseReasons(options: LifeOptions, phase: Phase<unknown>): reado
     case 'serving':
       return []
     case 'opening':
-      return ['opening the data directory']
+      if (phase.asks === undefined) return ['opening the data directory']
+      return [`asking ${phase.asks.join(', ')} whether another cluster runs there, since this node has only run alone`]
     case 'restarting':
       // Closing the log can need descriptors too, and then lasts as long as the shortage.
       return phaseReasons(
@@ -223,6 +225,8 @@ function whileOpening<Run>(options: LifeOptions, life: Life<Run>, event: LifeEve
       )
     case 'open-failed':
       return afterFailedOpening({ ...life, isClaiming: false }, event.error, now)
+    case 'asking':
+      return life.phase.name === 'opening' ? enter(life, { ...life.phase, asks: event.addresses }) : [life]
     case 'restoring':
     case 'verifying':
       return enter(life, { name: event.kind, reason: event.reason })

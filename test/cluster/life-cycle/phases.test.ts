@@ -305,6 +305,7 @@ const anyEvent = fc.constantFrom<LifeEvent<number>>(
   { kind: 'admitted', cluster },
   { kind: 'refused', obstacle: 'no leader' },
   { kind: 'restoring', reason: 'restoring the backup' },
+  { kind: 'asking', addresses: ['other:7001'] },
   { kind: 'opened', run: 1 },
   ...[diskFull, new OpenError('io', 'I/O')].flatMap(error => [
     { kind: 'open-failed', error } as const,
