@@ -44,6 +44,7 @@ const idleness = { cores: 0.25, lookMs: 50, waitMsMax: 2_000 }
 export class Runner {
   /** The median time of an echo from another zone; null until the first case has been prepared. */
   roundTripMs: number | null = null
+  readonly expectedMs: number
   readonly #cases: readonly PlannedCase[]
   readonly #delayMs: number
   readonly #timetable: Timetable
@@ -56,10 +57,8 @@ export class Runner {
     for (const { fixture, systems } of cases) for (const name of systems) fixture.starterOf(name)
     this.#cases = cases
     this.#delayMs = delayMs
-    this.#timetable = new Timetable(
-      cases.reduce((sum, each, at) => sum + expectedMsOf(each, cases[at - 1]), 0),
-      limitMs
-    )
+    this.expectedMs = cases.reduce((sum, each, at) => sum + expectedMsOf(each, cases[at - 1]), 0)
+    this.#timetable = new Timetable(this.expectedMs, limitMs)
   }
 
   /** Call `stop` afterwards, also after an error. */

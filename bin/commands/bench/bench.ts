@@ -15,12 +15,13 @@ import { printJson, printLine } from '../../support/output/print.ts'
 import { createTimeBar } from '../../support/output/progress.ts'
 import { CommandError, exitCode } from '../../support/process/exit-code.ts'
 import { aborted, holdOutputErrors, interruption } from '../../support/process/process-end.ts'
-import { addBenchOptions, type BenchOptions } from './options.ts'
+import { addBenchHints, addBenchOptions, type BenchOptions } from './options.ts'
 import { readRequest } from './request.ts'
 import { claimRunPrefix, removeRunKeys } from './run-prefix.ts'
 
 export function bench(command: Command): void {
   addBenchOptions(command)
+  addBenchHints(command)
   addTlsOptions(command)
   addLoginOptions(command)
   command.addHelpText('after', `\nWorkloads:\n${workloadList()}`).action(runBench)
@@ -50,6 +51,7 @@ async function runBench(options: BenchOptions, command: Command): Promise<void> 
     roundTripMs: null,
     isComplete: false
   }
+  if ((options.quick ?? options.workloads ?? options.grow) === undefined) announceFullRun(runner.expectedMs)
   const text = new TextReport(lines => void (json ? process.stderr : process.stdout).write(lines), details)
   const output = holdOutputErrors()
   const failure = await measure(runner, report, text, [interruption(), output.signal])
@@ -65,6 +67,12 @@ async function runBench(options: BenchOptions, command: Command): Promise<void> 
     .reduce((sum, each) => sum + each.errors, 0)
   if (errors > 0) throw new CommandError(exitCode.failed, `${errors} operations failed: the results are not valid`)
   if (hasLeftKeys) throw new CommandError(exitCode.failed, '')
+}
+
+function announceFullRun(expectedMs: number): void {
+  const quick = process.env['npm_lifecycle_event'] === 'bench' ? 'npm run bench -- --quick' : 'stretto bench --quick'
+  const minutes = Math.ceil(expectedMs / 60_000)
+  process.stderr.write(`The full benchmark takes about ${minutes} min. '${quick}' takes less than a minute.\n`)
 }
 
 /** Adds the results to the report, and stops all processes. Returns the error that has ended the run early, or null. */

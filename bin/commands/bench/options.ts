@@ -77,3 +77,32 @@ export function addBenchOptions(command: Command): void {
     // The tables of the manual need the JSON, but not the baselines that take half of its time.
     .addOption(new Option('--no-baselines').hideHelp())
 }
+
+/** What other benchmarks call their options. The closest spelling would mislead. */
+const foreignOptionHints = new Map([
+  [
+    '--nodes',
+    'the benchmark starts three nodes; use --grow nodes to compare sizes, or --endpoints for your own cluster'
+  ],
+  ['--clients', 'use --in-flight for the number of callers, and --connections for their connections'],
+  ['--concurrency', 'use --in-flight for the number of callers']
+])
+
+/** Adds the remedy to the parser's errors for a workload without `--workloads`, and for options of other benchmarks. */
+export function addBenchHints(command: Command): void {
+  const usual = { ...command.configureOutput() }
+  command.configureOutput({ outputError: (text, write) => usual.outputError!(withHint(text, command.args), write) })
+}
+
+function withHint(error: string, args: readonly string[]): string {
+  if (error.includes('too many arguments')) {
+    const list = args.join(',')
+    const isKnown = list.split(',').every(name => Object.hasOwn(workloads, name))
+    const remedy = isKnown
+      ? `write --workloads ${list}`
+      : "see --help, and write '--' before the options of 'npm run bench'"
+    return `bench takes only options: ${remedy}`
+  }
+  const flag = /unknown option '([^=']*)/.exec(error)?.[1] ?? ''
+  return foreignOptionHints.has(flag) ? `unknown option '${flag}': ${foreignOptionHints.get(flag)}` : error
+}
