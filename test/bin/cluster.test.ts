@@ -3,7 +3,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { splitWords } from '../../bin/prompt.ts'
-import { nodesOf, readShape, recordRemoved } from '../../bin/support/cluster/cluster-shape.ts'
+import { ignoredDirectories, nodesOf, readShape, recordRemoved } from '../../bin/support/cluster/cluster-shape.ts'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { adoptRestoredCluster } from '../../bin/support/cluster/restored-cluster.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
@@ -78,6 +78,25 @@ t.test('the nodes of a cluster accept web pages of --allow-origin', async t => {
   const [, endpoint = ''] = await cluster.printed(/endpoints +(\S+)/)
   const { headers } = await ask(endpoint, '/status', { headers: { origin: 'https://app.example' } })
   t.equal(headers['access-control-allow-origin'], 'https://app.example')
+})
+
+t.test('a cluster names the nodes in its directory that it does not run', async t => {
+  const state = () => ({ 'state-1': {} })
+  const dataDir = t.testdir({ db1: state(), n4: state(), n5: { ...state(), removed: '' }, certs: {}, notes: '' })
+  const cluster = new Running([
+    'cluster',
+    '--nodes',
+    '1',
+    '--base-port',
+    String(await freeBasePort(1)),
+    '--data-dir',
+    dataDir
+  ])
+  t.teardown(() => cluster.stop())
+  await cluster.printed(/The cluster is ready/)
+  t.match(cluster.err, /^stretto cluster: warning: .* does not run: db1, n4; .*\n$/)
+  t.strictSame(ignoredDirectories(dataDir, readShape(dataDir, {})), ['db1', 'n4'], 'also now that n1 has a state')
+  t.match(cluster.out, /starts with the data/, 'a pipe gets the whole log')
 })
 
 t.test('restored nodes run as a cluster, and the printed command starts one that has ended', async t => {

@@ -208,12 +208,16 @@ t.test('a cluster on a paused terminal restarts its nodes', { skip: hasScript ? 
   let out = ''
   terminal.stdout.setEncoding('utf8').on('data', (text: string) => (out += text))
   while (!/The cluster is ready/.test(out) || !/process \d+/.test(out)) await once(terminal.stdout, 'data')
+  t.match(out, /a new, empty cluster begins/)
+  t.notMatch(out, /starts with the data/, 'a terminal gets no routine lines before the banner')
   const first = Number(/process (\d+)/.exec(out)?.[1])
   terminal.stdin.write('\u0013') // Ctrl-S
   await sleep(100) // nothing tells when the terminal has stopped the output
   process.kill(first, 'SIGKILL')
   await until('the end of the killed node', () => !isRunning(first))
   await until('a node that was restarted', () => isReady(`127.0.0.1:${port}`))
+  terminal.stdin.write('\u0011') // Ctrl-Q
+  await until('the routine lines of the restart', () => /starts with the data/.test(out))
 })
 
 t.test('a node whose log output is not read serves requests and stops', async t => {

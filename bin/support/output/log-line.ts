@@ -9,21 +9,32 @@ const colourOfLevel: Readonly<Record<string, 'red' | 'yellow' | 'gray'>> = {
   debug: 'gray'
 }
 
+const routineEvents: readonly unknown[] = ['start', 'open', 'role']
+
 /** Returns lines that are not JSON log lines unchanged, with control characters escaped. */
 export function readableLine(line: string): string {
-  let value: unknown
-  try {
-    value = JSON.parse(line)
-  } catch {
-    return formatText(line)
-  }
-  if (typeof value !== 'object' || value === null || !('level' in value) || typeof value.level !== 'string')
-    return formatText(line)
+  const value = parseLine(line)
+  if (value === null) return formatText(line)
   const time = 'time' in value && typeof value.time === 'string' ? `${localTime(value.time)} ` : ''
   const text = 'msg' in value ? value.msg : 'event' in value ? value.event : ''
   const level = Object.hasOwn(colourOfLevel, value.level) ? colourOfLevel[value.level] : undefined
   const mark = value.level === 'info' ? '' : `${level === undefined ? value.level : styled(level, value.level)}: `
   return `${time}${mark}${formatLogText(String(text))}`
+}
+
+/** Whether the line only reports a step that every start of a node takes. */
+export function isRoutineAtStart(line: string): boolean {
+  const value = parseLine(line)
+  return value?.level === 'info' && 'event' in value && routineEvents.includes(value.event)
+}
+
+function parseLine(line: string): { readonly level: string } | null {
+  try {
+    const value = JSON.parse(line) as { readonly level?: unknown } | null
+    return typeof value?.level === 'string' ? { ...value, level: value.level } : null
+  } catch {
+    return null
+  }
 }
 
 /** `HH:MM:SS`, as `stretto start` prints it on a terminal. */
