@@ -4,6 +4,7 @@ import { type ComponentType, options, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { BackupView } from './backup-view.tsx'
 import { ClusterView } from './cluster/cluster-view.tsx'
+import { StaleDataNotice } from './cluster/stale-data-notice.tsx'
 import { CollectionsView } from './collections/collections-view.tsx'
 import { visibleText } from './elements/format.ts'
 import { KeysView } from './keys/keys-view.tsx'
@@ -102,6 +103,7 @@ function Console() {
         {session.user !== null && <span class="quiet user">{session.user}</span>}
       </header>
       <main>
+        <StaleDataNotice session={session} />
         <View key={name} session={session} path={path} machineKind={machineKind} />
       </main>
     </>

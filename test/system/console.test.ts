@@ -7,6 +7,7 @@ import { createQueue } from '../../lib/queue/queue.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
 import { declareIndex } from '../helpers/client/declare-index.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
+import { until } from '../helpers/time/awaited.ts'
 
 const options = { skip: chromiumFile === null ? 'no Chromium here' : false }
 
@@ -192,16 +193,25 @@ t.test('the console outlives the node of its page, and calls no node alive if no
   await page.shows('3 alive')
   await cluster.node('n1').stop()
   await page.shows('2 alive')
+  t.notMatch(await page.evaluate("document.querySelector('article:has(.bad)').innerText"), /Make leader/)
   await page.click('Traffic')
   await page.shows('All nodes')
   await page.click('Cluster')
   await cluster.node('n2').stop()
   await page.shows('1 alive')
+  await page.click('Keys')
+  await page.shows('may be old, because n3 has no leader')
+  await page.click('Cluster')
   await cluster.node('n3').stop()
+  await page.shows('may be old, because no node answers')
   await page.shows('The state of the cluster is unknown')
   t.notMatch(await page.evaluate('document.body.innerText'), /alive/)
   await Promise.all(['n2', 'n3'].map(id => cluster.start(id).ready()))
   await page.shows('2 alive')
+  await until(
+    'the end of the notice',
+    async () => !/may be old/.test(String(await page.evaluate('document.body.innerText')))
+  )
 })
 
 t.test('the console warns of an open node, and asks for a login at a closed one', options, async t => {

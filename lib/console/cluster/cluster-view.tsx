@@ -100,7 +100,7 @@ interface MemberProps {
   readonly lead: (id: string) => void
 }
 
-function Member({ state: { member, status, level, text }, replaces, change, lead }: MemberProps) {
+function Member({ state: { member, status, isReachable, level, text }, replaces, change, lead }: MemberProps) {
   const { id, address, role, leader } = member
   return (
     <article>
@@ -125,7 +125,7 @@ function Member({ state: { member, status, level, text }, replaces, change, lead
             Admit
           </button>
         )}
-        {role === 'voter' && !leader && (
+        {role === 'voter' && !leader && isReachable !== false && (
           <button type="button" class="plain" onClick={() => lead(id)}>
             Make leader
           </button>
