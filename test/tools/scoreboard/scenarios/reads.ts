@@ -4,6 +4,7 @@ import { cost, duration, incidents, type Scenario, type Scenarios } from '../sce
 import { concurrently, Load } from '../testbed/load.ts'
 import { farMs, nearMs } from '../testbed/regions.ts'
 import { onStore, type Testbed } from '../testbed/testbed.ts'
+import { staleBesideImport } from './staleness.ts'
 
 export const reads: Scenarios = {
   'beside-other-reads': onStore({ roundTripMs: farMs }, async testbed => {
@@ -26,6 +27,7 @@ export const reads: Scenarios = {
   }),
   '64-callers-near': manyCallers(nearMs),
   '64-callers-far': manyCallers(farMs),
+  'stale-beside-import': staleBesideImport('B'),
   '20-learners': manyLearners(20),
   'near-node-stale': nearNode('stale'),
   'near-node-session': nearNode('session'),
