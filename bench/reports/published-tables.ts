@@ -58,6 +58,7 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
     secondMetric: costMetric('memoryMiB', 'memory of a node', 'MiB')
   },
   failover: oneRun(`failover,restart --peer etcd ${sixRounds}`),
+  fleet: oneRun(`fleet --peer etcd ${sixRounds}`),
   quiet: oneRun(`quiet --peer postgres-prepared ${sixRounds}`),
   contention: oneRun(`contention --calls record,order,count --peer postgres ${sixRounds}`),
   rush: oneRun('rush --peer postgres --rounds 4'),

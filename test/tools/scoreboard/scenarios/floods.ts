@@ -7,6 +7,7 @@ import { achieved, duration, type Figures, incidents, labelled, type Scenario, t
 import { concurrently, Load } from '../testbed/load.ts'
 import { farMs, nearMs } from '../testbed/regions.ts'
 import { type Conditions, onStore, onTestbed, type Testbed } from '../testbed/testbed.ts'
+import { fleet } from './fleet.ts'
 import { renewals } from './renewals.ts'
 
 /** The conditions of a phase stay until a later one changes them. Rate and wait count in its second half. */
@@ -33,6 +34,7 @@ const turningCostly = { cheap: { syncMs: 80, ms: 2_500 }, costly: { ruleMs: 20, 
 
 export const floods: Scenarios = {
   ...renewals,
+  ...fleet,
   'cheap-puts-far': flood({ valueLength: 1, clients: 'BBBB', callers: 1_000, phases: { far: { ...far, ms: 6_000 } } }),
   'cheap-puts-slow-disk': flood({
     valueLength: 1,
