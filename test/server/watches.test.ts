@@ -4,7 +4,8 @@ import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { unguarded } from '../../lib/base/process/guard.ts'
 import { clientFrameKind } from '../../lib/protocol/client.ts'
 import { writeWatch } from '../../lib/protocol/watch.ts'
-import { ClientConnectionWatches } from '../../lib/server/clients/watches.ts'
+import { LeaderContactPoll } from '../../lib/server/clients/leader-contact-poll.ts'
+import { ClientConnectionWatches, type WatchConnection } from '../../lib/server/clients/watches.ts'
 import type { WatchFeed, WatchSink } from '../../lib/state/watch-feed.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
@@ -62,18 +63,22 @@ class Harness {
   hasRoom = true
   runtime: { node: unknown; machine: unknown } | null = { node: this.node, machine: this.machine() }
   readonly watches: ClientConnectionWatches
+  readonly contact: LeaderContactPoll
 
-  constructor() {
+  /** With `contact`, this is a further connection of the node that owns it. */
+  constructor(contact?: LeaderContactPoll) {
     const parts = { env: this.time.env('n1'), runtime: () => this.runtime } as unknown as ConstructorParameters<
       typeof ClientConnectionWatches
     >[0]
     const limits = { watchesMax: 3, outOfTouchMs: 2000, lateStateMs: 10_000, leftBehindMs: 1_000 }
-    this.watches = new ClientConnectionWatches(parts, limits, {
+    const link: WatchConnection = {
       guard: unguarded,
       hasRoom: () => this.hasRoom,
       send: frame => void this.sent.push(frame),
       refuse: (number, error) => void this.refused.push([number, (error as StrettoError).code])
-    })
+    }
+    this.contact = contact ?? new LeaderContactPoll(parts, limits)
+    this.watches = new ClientConnectionWatches(parts, limits, link, this.contact)
   }
 
   machine() {
@@ -163,6 +168,31 @@ t.test('a node that has lost contact with its leader ends its watches', async t 
   t.ok(harness.feeds[0]!.calls.includes('end 1'))
   harness.reads[0]!(null)
   t.strictSame(harness.feeds[0]!.begun, [1])
+})
+
+t.test('one check serves all connections, and runs only while one has a watch', async t => {
+  const first = new Harness()
+  const [second, third] = [new Harness(first.contact), new Harness(first.contact)]
+  let checks = 0
+  Object.defineProperty(first.node.raft.status, 'awaitsSnapshot', { get: () => (checks++, false) })
+  const countChecks = (): number => {
+    checks = 0
+    first.time.run(1_100)
+    return checks
+  }
+  for (const each of [first, second, third]) each.begin(1)
+  t.equal(countChecks(), 4)
+  first.watches.close()
+  second.begin(2)
+  second.watches.end(1)
+  first.node.sinceLeaderContactMs = 2_001
+  t.equal(countChecks(), 1)
+  t.strictSame([first.refused, second.refused, third.refused], [[], [[2, 'UNAVAILABLE']], [[1, 'UNAVAILABLE']]])
+  second.begin(3)
+  second.watches.end(3)
+  t.equal(countChecks(), 0)
+  second.begin(4)
+  t.equal(countChecks(), 1)
 })
 
 t.test('a node whose state has to be replaced ends its watches, and begins none', async t => {

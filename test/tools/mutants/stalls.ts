@@ -37,7 +37,7 @@ export const stalls: readonly Mutant[] = [
     name: 'keeps-its-watches-with-a-hung-disk',
     invariant: 'IW6',
     also: [],
-    patches: [{ file: 'lib/server/clients/watches.ts', find: ' || this.#isLeftBehind(node)', replace: '' }],
+    patches: [{ file: 'lib/server/clients/leader-contact-poll.ts', find: ' || this.#isLeftBehind(node)', replace: '' }],
     by: {
       faults: ['hung-disk'],
       clients: 1,
