@@ -212,6 +212,20 @@ t.test('before machine version 2 lease commands are refused as UNAVAILABLE', asy
   }
 })
 
+t.test('the machine reports when the leases of a renewal were last renewed', async t => {
+  const machine = await new Machine(t).open()
+  const leaseIds = [leaseIdAt(machine.nextIndex, 0), leaseIdAt(machine.nextIndex, 1), 7]
+  await machine.run({ op: 'grant', ttlMs: 5_000 }, { op: 'grant', ttlMs: 9_000 })
+  machine.time = 1_500
+  await machine.run({ op: 'renew', leaseIds: leaseIds.slice(1) })
+  const renewal = pack([packCommand({ op: 'renew', leaseIds })])
+  t.strictSame(machine.harness.machine.leasesRenewedBy(renewal, 1), [
+    { renewedAt: 1_000, ttlMs: 5_000 },
+    { renewedAt: 1_500, ttlMs: 9_000 }
+  ])
+  t.equal(machine.harness.machine.leasesRenewedBy(renewal.subarray(0, -1), 1), undefined)
+})
+
 t.test('a record that only renews leases is urgent, and needs no disk space', async t => {
   const machine = await new Machine(t).open()
   const bytesOf = (...commands: readonly Command[]): Uint8Array => pack(commands.map(packCommand))
