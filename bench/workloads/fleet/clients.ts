@@ -17,7 +17,7 @@ export interface FleetClient {
 }
 
 export async function connectStretto(build: string, endpoints: readonly string[]): Promise<FleetClient> {
-  // The start of so many clients can keep their process busy. The calls of etcd3 have no timeout at all.
+  // In the final check, all clients call at once. The calls of etcd3 have no timeout at all.
   const db = loadBuiltEntry(build, './client').connect(endpoints, { timeout: '1m' })
   await db.ready()
   return {

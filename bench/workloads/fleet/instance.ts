@@ -12,22 +12,28 @@ export interface FleetTarget {
 
 /** The clients of both stores renew a lease after a third of its ttl. */
 export const renewalMs = ttlMs / 3
-/** A faster start would overload this process, and the late clients would then renew in bursts. */
-const startsPerPeriod = 350
+const startsPerPeriod = 500
+/** Without a limit, the connections on a slow machine would time out faster than they open. */
+const concurrentStarts = 8
 const checkMsMax = 30_000
 
 export class FleetInstance {
-  #members: { readonly client: FleetClient; readonly check: Check }[] = []
+  readonly #members: { readonly client: FleetClient; readonly check: Check }[] = []
 
   /** The processes of a real fleet do not start together, so each client begins at a random time. */
   async start({ endpoints, build }: FleetTarget, count: number, holding: Holding): Promise<void> {
-    const startOne = async (_: unknown, at: number) => {
-      await sleep(Math.random() * startMsOf(count))
-      const endpoint = endpoints[at % endpoints.length]!
-      const client = build === undefined ? connectEtcd(endpoint) : await connectStretto(build, endpoints)
-      return { client, check: await client[holding]() }
+    const now = performance.now()
+    const times = Array.from({ length: count }, () => now + Math.random() * startMsOf(count))
+    const starts = times.toSorted((a, b) => a - b).entries()
+    const startInSequence = async (): Promise<void> => {
+      for (const [at, time] of starts) {
+        await sleep(Math.max(0, time - performance.now()))
+        const endpoint = endpoints[at % endpoints.length]!
+        const client = build === undefined ? connectEtcd(endpoint) : await connectStretto(build, endpoints)
+        this.#members.push({ client, check: await client[holding]() })
+      }
     }
-    this.#members = await Promise.all(Array.from({ length: count }, startOne))
+    await Promise.all(Array.from({ length: concurrentStarts }, startInSequence))
   }
 
   /** Returns the number of clients whose lease or watch still works. */
