@@ -93,9 +93,11 @@ void t.test('a renewal with hardly any time left causes no flood of pings', asyn
 
 void t.test('stalled nodes get one copy and no dial', async t => {
   const holder = new Holder(2)
+  // The timer of an earlier renewal must not add a second copy.
+  await holder.settled(holder.renew())
   holder.congest(0.1, 2)
   t.equal(await holder.dialsOfLateRenewal(), 0)
-  t.strictSame(holder.renewals, [1, 1])
+  t.strictSame(holder.renewals, [2, 1])
 })
 
 void t.test('a node in the same process has no link that could be congested', async t => {
