@@ -13,7 +13,7 @@ const silentMsMax = 600
 export function quorumNeedsOwnDisk(raft: Pick<Raft, 'status' | 'pendingAppend'>, now: number): boolean {
   const { status } = raft
   const isFaster = (voter: MemberKey): boolean => {
-    if (voter === status.self || now - status.lastContactAt(voter) >= silentMsMax) return false
+    if (now - status.lastContactAt(voter) >= silentMsMax) return false
     const [match, append] = [status.match(voter), raft.pendingAppend(voter, now)]
     return match > status.durable || (append?.canSendEntries === true && append.next === match + 1)
   }
