@@ -1,6 +1,6 @@
 // Writes and `ready` while a unique index is built, and the refusals of indexes that a program does not declare.
 import t from 'tap'
-import { storeCommand } from '../../lib/client/store-requests.ts'
+import { indexCommand } from '../../lib/collection/admin/index-admin.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { BuildForecast, measuringMs, stalledMs } from '../../lib/collection/scope/build-forecast.ts'
 import { type Client, cmp, op, type WriteOptions } from '../../lib/index.ts'
@@ -21,7 +21,7 @@ async function withSlowBuild(world: SimCollections, length: number, body: () => 
   const { other } = world
   await Promise.all(Array.from({ length }, (_, n) => other.put(`r/${n}`, `{"email":"a${n}"}`)))
   const definition = definitionOf('r/', ['~email'], { unique: true, only: { closed: [null] } })
-  await other.internals.session.sendWrite(storeCommand(declaration(definition, 'r/', 1)))
+  await other.internals.session.sendWrite(indexCommand(declaration(definition, 'r/', 1)))
   const { indexes } = world.sim.cluster.nodes[0]!.machine as unknown as KvMachine
   const begunAt = world.sim.now
   const dueBuild = () =>
@@ -134,7 +134,7 @@ collectionTest(t, 'a write whose own wait has taken most of its time still lets 
     const { db, other } = world
     await Promise.all(Array.from({ length: 48 }, (_, n) => other.put(`t/${n}`, '{}')))
     const definition = definitionOf('t/', ['code'], { unique: true })
-    await other.internals.session.sendWrite(storeCommand(declaration(definition, 't/', 1)))
+    await other.internals.session.sendWrite(indexCommand(declaration(definition, 't/', 1)))
     const writes = [
       createCollection(db, 't/', 'json', { unique: { code: ['code'] } }).put('a', { code: 1 }, patient),
       accountsOf(db).put('b', { email: 'b' }, { timeout: '4s' })

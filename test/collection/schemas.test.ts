@@ -4,8 +4,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
 import * as v from 'valibot'
-import { storeCommand } from '../../lib/client/store-requests.ts'
-import { listIndexes } from '../../lib/collection/admin/index-admin.ts'
+import { indexCommand, listIndexes } from '../../lib/collection/admin/index-admin.ts'
 import type { CollectionOptions, FieldOptions, PlainValue } from '../../lib/collection/collection.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { declaration, definitionOf } from '../helpers/machine/index-requests.ts'
@@ -148,7 +147,7 @@ collectionTest(t, 'programs store no duplicate while their unique indexes are bu
     ])
     for (const field of ['~email', '@at'])
       await other.internals.session.sendWrite(
-        storeCommand(declaration(definitionOf(prefix, [field], { unique: true }), prefix, 1))
+        indexCommand(declaration(definitionOf(prefix, [field], { unique: true }), prefix, 1))
       )
     const programs = [db, other].map(each => createCollection(each, prefix, schemas[1]!, { unique }))
     const run = async ({ key, record, call, pauseMs }: (typeof writes)[number], at: number): Promise<void> => {

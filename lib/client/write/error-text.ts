@@ -2,7 +2,6 @@
 import { isBytes } from '../../base/bytes.ts'
 import type { ErrorCode } from '../../base/errors/errors.ts'
 import { quote, shorten } from '../../base/errors/message-text.ts'
-import { effectOfNumber } from '../../protocol/kv/command-effects.ts'
 import { commandOp, targets, touchedBytesMax, touchedKeysMax } from '../../protocol/kv/commands.ts'
 import { valueBytesMax } from '../../protocol/kv/fields.ts'
 import { readEntry } from '../../protocol/kv/queries.ts'
@@ -95,7 +94,7 @@ function leaseText(fields: readonly MsgpackValue[]): string {
 
 function badRequestText(fields: readonly MsgpackValue[]): string {
   const [op, key] = fields
-  if (effectOfNumber(op) !== 'compute-number')
+  if (op !== commandOp.increment && op !== commandOp.min && op !== commandOp.max)
     return 'it changes a key more than once, changes a value that is not an integer, or is malformed'
   return notAnIntegerText(shown(key))
 }

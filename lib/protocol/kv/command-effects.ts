@@ -59,10 +59,12 @@ export function hasEffect<Among extends Operation, Effect extends KeyEffect>(
   return effects[operation.op] === effect
 }
 
-const numbers: Readonly<Record<Operation['op'], number>> = { ...commandOp, ...operationOp }
-const effectByNumber = new Map<unknown, KeyEffect>(
-  Object.entries(effects).map(([op, effect]) => [numbers[op as Operation['op']], effect])
-)
+const effectByNumber = /* @__PURE__ */ effectsByNumber()
+
+function effectsByNumber(): ReadonlyMap<unknown, KeyEffect> {
+  const numbers: Readonly<Record<Operation['op'], number>> = { ...commandOp, ...operationOp }
+  return new Map(Object.entries(effects).map(([op, effect]) => [numbers[op as Operation['op']], effect]))
+}
 
 /** The effect of a packed command, by its first field. One of a newer release counts as `none`. */
 export function effectOfNumber(number: unknown): KeyEffect {

@@ -1,9 +1,10 @@
 // Competing transactions that find their record through a unique index. In virtual time.
 import { t } from 'tap'
 import type { Client, Transaction } from '../../../lib/client/client.ts'
-import { Pipeline, type UniqueLookup } from '../../../lib/client/contention/pipeline.ts'
+import { Pipeline, PipelinedRun, type UniqueLookup } from '../../../lib/client/contention/pipeline.ts'
 import { listIndexes, requestRebuild } from '../../../lib/collection/admin/index-admin.ts'
 import { createCollection, jsonOf } from '../../../lib/collection/collection.ts'
+import { sendLookup } from '../../../lib/collection/query/compared-reads.ts'
 import { createQueue } from '../../../lib/queue/queue.ts'
 import { Crowd, raise, upTo } from './crowd.ts'
 
@@ -87,7 +88,10 @@ t.test('no run gets a record that has kept only another element of a unique arra
 
 t.test('if the lookup of a pipeline fails, its run asks for itself', async t => {
   const crowd = await withArticles()
-  t.capture(Pipeline.prototype, 'lookUp', () => Promise.reject(new Error('no answer')))
+  const awaitFetch = Reflect.get(PipelinedRun.prototype, 'awaitFetch')
+  t.capture(PipelinedRun.prototype, 'awaitFetch', function (this: PipelinedRun) {
+    return awaitFetch.call(this, Promise.reject(new Error('no answer')))
+  })
   t.strictSame(await resultsOfRuns(crowd, [like, like]), [
     [1, 1, 1],
     [1, 1, 2]
@@ -152,7 +156,8 @@ t.test('a lookup waits for its index no longer than its round or its call may ta
     timeouts.push(timeout)
     return { revision, stored: [], comparisons: [] }
   }
-  for (const timeout of [100, 5_000]) await pipeline.lookUp({ identity: '', ask, survives: () => true }, { timeout })
+  for (const timeout of [100, 5_000])
+    await sendLookup(pipeline, { identity: '', ask, survives: () => true }, { timeout })
   t.strictSame(timeouts, [100, 200])
 })
 

@@ -1,7 +1,7 @@
 // Declares an index without a collection, so that a test can choose the size of the steps of its build.
 import type { Store } from '../../../lib/client/store.ts'
-import { storeCommand } from '../../../lib/client/store-requests.ts'
 import { decodeNumberValue } from '../../../lib/client/write/result-decoders.ts'
+import { indexCommand } from '../../../lib/collection/admin/index-admin.ts'
 import { declaration, definitionOf, type IndexTerms } from '../machine/index-requests.ts'
 
 /** Resolves with the id. The fields have the notation of `definitionOf`. */
@@ -13,7 +13,7 @@ export async function declareIndex(
 ): Promise<number> {
   const command = declaration(definitionOf(pattern, fields, terms), pattern, terms.stepWork)
   const result: { readonly value: number } = await db.internals.session.sendWrite(
-    storeCommand(command, decodeNumberValue),
+    indexCommand(command, decodeNumberValue),
     {}
   )
   return result.value

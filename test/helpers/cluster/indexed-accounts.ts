@@ -1,7 +1,6 @@
 // Accounts with a unique address, for tests of the features that know nothing of collections.
 import type { Client } from '../../../lib/client/client.ts'
-import { storeCommand } from '../../../lib/client/store-requests.ts'
-import { listIndexes, readCheckPages } from '../../../lib/collection/admin/index-admin.ts'
+import { indexCommand, listIndexes, readCheckPages } from '../../../lib/collection/admin/index-admin.ts'
 import { declaration, definitionOf } from '../machine/index-requests.ts'
 import { until } from '../time/awaited.ts'
 
@@ -15,7 +14,7 @@ export async function declareIndex(
   { field = 'email', unique = true, stepWork = 1_024 } = {}
 ): Promise<void> {
   const { session } = db.internals
-  const command = storeCommand(declaration(definitionOf(prefix, [field], { unique }), prefix, stepWork))
+  const command = indexCommand(declaration(definitionOf(prefix, [field], { unique }), prefix, stepWork))
   await session.attempt(() => session.sendWrite(command, {}))
 }
 

@@ -3,7 +3,7 @@ import type { Test } from 'tap'
 import type { StrettoError } from '../../../lib/base/errors/errors.ts'
 import type { Client } from '../../../lib/client/kv-client.ts'
 import { PendingRead } from '../../../lib/client/read/read-queue.ts'
-import { storeCommand } from '../../../lib/client/store-requests.ts'
+import { indexCommand } from '../../../lib/collection/admin/index-admin.ts'
 import { indexCommandOp } from '../../../lib/protocol/kv/indexes/commands.ts'
 import {
   type IndexAnswer,
@@ -53,11 +53,11 @@ export class SimCollections {
   }
 
   drop(id: number): Promise<unknown> {
-    return this.other.internals.session.sendWrite(storeCommand({ op: 'dropIndex', id, isForced: true }))
+    return this.other.internals.session.sendWrite(indexCommand({ op: 'dropIndex', id, isForced: true }))
   }
 
   rebuild(id: number, isGuarded = false): Promise<unknown> {
-    return this.other.internals.session.sendWrite(storeCommand({ op: 'rebuildIndex', id, isGuarded }))
+    return this.other.internals.session.sendWrite(indexCommand({ op: 'rebuildIndex', id, isGuarded }))
   }
 
   async compact(): Promise<void> {

@@ -1,7 +1,6 @@
 // Builds and drops between far nodes, with faults while many of their steps are in flight.
 import { t } from 'tap'
-import { storeCommand } from '../../../lib/client/store-requests.ts'
-import { listIndexes } from '../../../lib/collection/admin/index-admin.ts'
+import { indexCommand, listIndexes } from '../../../lib/collection/admin/index-admin.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import type { KvMachine } from '../../../lib/state/kv/kv-machine.ts'
 import { account, binaryOf, checkedIndexes, declareIndex } from '../../helpers/cluster/indexed-accounts.ts'
@@ -20,7 +19,7 @@ async function beginBuild() {
   }
   const declare = (field = 'email') => sim.end(declareIndex(db, 'a/', { field, unique: false, stepWork: 1 }))
   const drop = (id: number) =>
-    sim.end(db.internals.session.sendWrite(storeCommand({ op: 'dropIndex', id, isForced: true })))
+    sim.end(db.internals.session.sendWrite(indexCommand({ op: 'dropIndex', id, isForced: true })))
   const finish = async () => {
     await until(() => cluster.nodes.every(node => node.node !== null && node.machine?.backgroundWork === null))
     const entries = cluster.nodes.map(node => indexesOf(node).all.map(index => index.entries))

@@ -1,7 +1,7 @@
 // What operators do meanwhile: they change indexes, quotas and roles, take back writes, and install releases.
 import type { Random } from '../../../lib/base/random.ts'
 import type { Client } from '../../../lib/client/kv-client.ts'
-import { storeCommand } from '../../../lib/client/store-requests.ts'
+import { indexCommand } from '../../../lib/collection/admin/index-admin.ts'
 import { type IndexCommand, indexVersion } from '../../../lib/protocol/kv/indexes/commands.ts'
 import type { SimCluster } from '../../../lib/sim/cluster.ts'
 import { undoWrites } from '../../../lib/undo/writes/undo-writes.ts'
@@ -11,7 +11,7 @@ import { type IndexName, indexes, indexNames, namespaces, pick } from './records
 
 function send(db: Client, command: IndexCommand): Promise<unknown> {
   const { session } = db.internals
-  return session.attempt(() => session.sendWrite(storeCommand(command), {}))
+  return session.attempt(() => session.sendWrite(indexCommand(command), {}))
 }
 
 /** Collections ask for steps that would build these small indexes at once. */

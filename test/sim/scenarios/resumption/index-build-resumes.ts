@@ -1,5 +1,5 @@
 // The build and the rebuild of a collection's index end without a further call, with one entry for each record.
-import { storeCommand } from '../../../../lib/client/store-requests.ts'
+import { indexCommand } from '../../../../lib/collection/admin/index-admin.ts'
 import { createCollection } from '../../../../lib/collection/collection.ts'
 import { check } from '../../../../lib/sim/oracle/violation.ts'
 import type { KvMachine } from '../../../../lib/state/kv/kv-machine.ts'
@@ -32,9 +32,9 @@ export async function scenario(): Promise<void> {
     }
     await interrupted(node, async () => {
       const definition = definitionOf('r/', ['rank'], { unique: true })
-      await scene.end(session.sendWrite(storeCommand(declaration(definition, 'r/', stepWork))))
+      await scene.end(session.sendWrite(indexCommand(declaration(definition, 'r/', stepWork))))
       await awaitOnly(1)
-      await scene.end(session.sendWrite(storeCommand({ op: 'rebuildIndex', id: 1, isGuarded: true })))
+      await scene.end(session.sendWrite(indexCommand({ op: 'rebuildIndex', id: 1, isGuarded: true })))
       await awaitOnly(2)
     })
     await scene.cutPower(node)
