@@ -1,6 +1,6 @@
 // A client that lives through many failures loses neither its credit, nor its windows, nor its slots for ranges.
 import { t } from 'tap'
-import { aheadBytesMin } from '../../lib/client/watch/credit-window.ts'
+import { aheadBytesMin } from '../../lib/client/core/credit-window.ts'
 import { type SimClient, SimClients } from '../helpers/sim/sim-clients.ts'
 import { upTo } from './contention/crowd.ts'
 

@@ -1,6 +1,6 @@
 // The credit of a watch follows its consumer, within one budget for the client.
 import { t } from 'tap'
-import { aheadBytesMin, CreditWindow, extraCreditBytesMax } from '../../../lib/client/watch/credit-window.ts'
+import { aheadBytesMin, CreditWindow, extraCreditBytesMax } from '../../../lib/client/core/credit-window.ts'
 
 /** Consumes the whole window once in each round trip, and returns its last size. */
 function sizeAfterRounds(window: CreditWindow, roundTripMs: number): number {

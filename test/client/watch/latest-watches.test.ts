@@ -2,7 +2,7 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
-import { aheadBytesMin } from '../../../lib/client/watch/credit-window.ts'
+import { aheadBytesMin } from '../../../lib/client/core/credit-window.ts'
 import type { WatchStream } from '../../../lib/client/watch/watch.ts'
 import type { Batch } from '../../../lib/client/watch/watch-options.ts'
 import { readControlFrame } from '../../../lib/protocol/client.ts'

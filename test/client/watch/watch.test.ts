@@ -1,7 +1,7 @@
 // A watch of a client: its frames, credit, resumption at other nodes, and what its consumer gets.
 import { t } from 'tap'
+import { aheadBytesMin } from '../../../lib/client/core/credit-window.ts'
 import { json } from '../../../lib/client/values/encoding.ts'
-import { aheadBytesMin } from '../../../lib/client/watch/credit-window.ts'
 import { LiveMirror } from '../../../lib/client/watch/mirror.ts'
 import type { Batch, WatchOptions } from '../../../lib/client/watch/watch-options.ts'
 import { clientFrameKind, readControlFrame } from '../../../lib/protocol/client.ts'

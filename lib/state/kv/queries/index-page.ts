@@ -42,9 +42,10 @@ export class PageSearch {
     const matches = search.open(window, this.#reverse)
     const previous = offset > 0 ? yield* this.#skip(matches, offset, window) : null
     const limit = Math.min(query.limit || answerRecordsMax, answerRecordsMax)
+    const bytesMax = Math.min(query.pageBytes ?? Infinity, answerRecordBytesMax)
     const entries = this.#entries
     // One further match proves that the page needs a cursor.
-    while ((yield* matches.advance(1)) === 1 && entries.length < limit && this.#bytes < answerRecordBytesMax) {
+    while ((yield* matches.advance(1)) === 1 && entries.length < limit && this.#bytes < bytesMax) {
       const { sortKey } = matches
       const key = search.keyOf(sortKey)
       const atHand = search.pending.get(key) ?? search.reader.readUnchanged(key, cached)

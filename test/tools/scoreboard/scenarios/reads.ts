@@ -4,9 +4,11 @@ import { cost, duration, incidents, type Scenario, type Scenarios } from '../sce
 import { concurrently, Load } from '../testbed/load.ts'
 import { farMs, nearMs } from '../testbed/regions.ts'
 import { onStore, type Testbed } from '../testbed/testbed.ts'
+import { bulk } from './bulk.ts'
 import { staleBesideImport } from './staleness.ts'
 
 export const reads: Scenarios = {
+  ...bulk,
   'beside-other-reads': onStore({ roundTripMs: farMs }, async testbed => {
     const [db, other] = await Promise.all([testbed.connect(), testbed.connect()])
     const gets = new Load(testbed).callers(1, () => db.get('key'))
