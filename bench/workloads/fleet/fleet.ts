@@ -17,7 +17,7 @@ interface Fleet extends System {
   readonly instance: RemoteObject<FleetInstance>
 }
 
-const warmUpTurns = 3
+const warmUpTurns = 5
 
 export const fleetWorkload: Workload = {
   summary: 'Measures what the servers spend on a thousand clients that only hold a watch or a lease. It needs Linux.',
@@ -41,12 +41,12 @@ function fleetCase(settings: WorkloadSettings, holding: Holding, count: number):
     fixture: { name: `fleet ${holding} ${count}`, starterOf: system => fleetStarter(settings, system) },
     rounds,
     turnMs,
-    prepareMs: startMsOf(count) + (warmUpTurns * turnMs) / settings.systems.length,
+    prepareMs: (startMsOf(count) + warmUpTurns * turnMs) / settings.systems.length,
     async prepare({ servers: { endpoints }, build, instance }, _turn, yieldTurn) {
-      await instance.call('start', { endpoints, build }, count, holding)
-      const warmedUp = sleep(warmUpTurns * turnMs)
+      // The fleets of all systems start together, because an earlier one would have a longer warm-up.
       await yieldTurn?.()
-      await warmedUp
+      const started = instance.call('start', { endpoints, build }, count, holding)
+      await Promise.all([started.then(() => sleep(warmUpTurns * turnMs)), yieldTurn?.()])
     },
     async measure({ servers }) {
       const readCost = startCostMeter(servers.pids)
