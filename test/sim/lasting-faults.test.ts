@@ -26,3 +26,11 @@ t.test('a leader without a better successor stays, and calls pause for at most 3
     t.strictSame({ failedCalls, newTerms }, { failedCalls: 0, newTerms: 0 }, cell.name)
   }
 })
+
+t.test('calls pause for at most 9 s if the leader dies while all syncs take a second', async t => {
+  for (const seed of [1, 2, 3]) {
+    const { pauseMs, newTerms } = await runCell(cellOf(3, ['slow1000', 'all'], ['down', [0], 4]), seed)
+    t.ok(pauseMs <= 9_000, `seed ${seed}: calls pause for ${Math.round(pauseMs)} ms`)
+    t.equal(newTerms, 1)
+  }
+})

@@ -60,6 +60,7 @@ export class DistantSchedule {
     if (kind < 340) this.#tickets.set(member, [...(this.#tickets.get(member) ?? []), cluster.read(member)])
     else if (kind < 375) cluster.put(member)
     else if (kind < 385) this.#changeVoters(member)
+    else if (kind < 388) cluster.step(member, { kind: 'stalled', ms: this.#random.below(2_000) })
     else if (kind < 390) cluster.step(member, { kind: 'slept' })
     else if (kind < 391) cluster.step(member, { kind: 'transfer', to: null })
     else if (kind < 392) this.#restart(member)
