@@ -9,6 +9,8 @@ const growth = 4
 const checksMax = checksBeforeClose * growth ** 3
 /** The usual limit returns after this time without a long silence. */
 const raisedMs = 60_000
+/** If a large answer has caused a close, its retry causes the next silence within this time. */
+const retryMs = 10_000
 
 /** The limit that the connections of one client share. Each close for silence raises it for a while. */
 export class SilenceLimit {
@@ -27,6 +29,7 @@ export class SilenceLimit {
     if (silentChecks < checksBeforeClose) return false
     this.#raisedUntil = now + raisedMs
     if (silentChecks < limit) return false
+    this.#raisedUntil = now + retryMs
     this.#checks = Math.min(checksMax, growth * limit)
     return true
   }

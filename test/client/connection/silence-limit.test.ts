@@ -30,20 +30,25 @@ function limitsOf(rig: DistantClient, count: number): number[] {
   return Array.from({ length: count }, () => secondsOfSilence(rig))
 }
 
-void t.test('the limit of a browser grows with each close, and returns after a calm minute', async t => {
-  const rig = browser(t)
-  t.strictSame(limitsOf(rig, 5), [3, 12, 48, 192, 192])
-  rig.time.run(60_000)
-  t.strictSame(limitsOf(rig, 2), [3, 12])
-})
+void t.test(
+  'the limit of a browser grows with each close, and returns if the next connection is calm for 10 s',
+  async t => {
+    const rig = browser(t)
+    t.strictSame(limitsOf(rig, 5), [3, 12, 48, 192, 192])
+    rig.time.run(10_000)
+    t.strictSame(limitsOf(rig, 2), [3, 12])
+  }
+)
 
 void t.test('the limit stays raised for as long as slow answers keep arriving', async t => {
   const rig = browser(t)
   secondsOfSilence(rig)
   for (let count = 0; count < 4; count++) {
-    rig.time.run(40_000)
     t.equal(secondsOfSilence(rig, 8), 8)
+    rig.time.run(40_000)
   }
+  rig.time.run(25_000)
+  t.equal(secondsOfSilence(rig), 3)
 })
 
 void t.test('connections that die together close together, and count as one close', async t => {
