@@ -23,7 +23,8 @@ const timeout = 2_000
 
 /** The errors that each fault can cause. */
 const codesOf = {
-  outage: ['TIMED_OUT', 'UNAVAILABLE'],
+  // Flow control refuses a queued call as OVERLOADED if the first answers after an outage took longer than it has left.
+  outage: ['TIMED_OUT', 'OVERLOADED', 'UNAVAILABLE'],
   reset: [],
   compaction: ['COMPACTED', 'UNAVAILABLE'],
   close: ['STOPPED', 'LOCK_LOST']
