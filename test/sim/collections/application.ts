@@ -61,9 +61,10 @@ export class Application {
   async #query(process: Process, query: AskedQuery, cursor?: string): Promise<void> {
     const { caller, db, user } = process
     const context = this.#context
-    const checker = new CallChecker(context, user)
     const { random } = caller
-    const atRevision = random.chance(0.3) ? Math.max(1, checker.firstRevision - random.below(60)) : undefined
+    const atRevision = random.chance(0.3) ? Math.max(1, context.store.revision - random.below(60)) : undefined
+    const isLocal = atRevision !== undefined && atRevision <= db.internals.session.locallyReadRevision
+    const checker = new CallChecker(context, user, isLocal)
     const index = openRecords(db, query.namespace).by[query.index]
     const options = { atRevision, ...(cursor !== undefined && { [query.upTo ? 'before' : 'cursor']: cursor }) }
     if (context.store.indexes.unfinished(false) !== undefined) context.count('query during a build or drop')
