@@ -40,7 +40,7 @@ async function oneHangs(): Promise<void> {
 
 /**
  * The disk of a follower hangs, and the leader crashes. The follower has the whole log in memory, and the others cannot
- * win before its election timeout has passed. So only its health keeps it from campaigning.
+ * win during the shortest election timeout. So only its health keeps it from campaigning.
  */
 async function followerHangs(): Promise<void> {
   const scene = new Scenario({ seed: 34, nodes: 5 })
@@ -57,7 +57,7 @@ async function followerHangs(): Promise<void> {
   )
   const requests = scene.hold(({ message }) => message.kind === 'vote')
   leader.crash('killed')
-  await scene.pass(defaultConfig.electionTimeoutMsMax + defaultConfig.heartbeatMs)
+  await scene.pass(defaultConfig.electionTimeoutMsMin)
   const hasAsked = ({ key }: SimNode): boolean => requests.some(({ envelope }) => envelope.from === key)
   check(!hasAsked(sick), 'IL6', () => `${sick.id} has campaigned while its disk hung`)
   check(well.every(hasAsked), 'IX1', () => 'a healthy node has not campaigned in the same time')
