@@ -43,8 +43,8 @@ t.test('a candidate may win with a vote that arrives during its next pre-vote', 
   })
   // Each majority needs one of the slow disks.
   const schedule = [
-    ...[0, 1, 2].map(node => ({ at: 1_900, kind: 'slow-disk', node, ms: 20_000, amount: 1_000 }) as const),
-    ...[2_000, 9_000, 16_000].map(at => ({ at, kind: 'crash', node: 'leader', ms: 3_000, amount: 0 }) as const)
+    ...[0, 1, 2].map(node => ({ at: 1_900, kind: 'slow-disk', node, ms: 20_000, amount: 3_000 }) as const),
+    { at: 5_000, kind: 'crash', node: 'leader', ms: 3_000, amount: 0 } as const
   ]
   await runSeed({ seed: 1, nodes: 5, clients: 1, faults: [], schedule, durationMs: 22_000, steps: reporter })
   t.equal(follower.refusal, null)
