@@ -61,7 +61,10 @@ t.test('three processes', async t => {
   })
 
   await t.test('A node that has lost data it had acknowledged does not become leader, and reports it', async t => {
-    await cluster.killAll()
+    // A killed node may not have noted what it has acknowledged in its last 30 ms. One that stops in order has.
+    await cluster.clientOf('n1').get('order', patient)
+    await Promise.all(['n2', 'n3'].map(id => cluster.node(id).kill()))
+    await cluster.node('n1').stop()
     cutLog(join(cluster.dataDir('n1'), 'log'))
     const corrupt = cluster.start('n1')
     await corrupt.line(({ event }) => event === 'waiting')
