@@ -12,6 +12,20 @@ for (const [name, scenario] of Object.entries(renewals)) {
   })
 }
 
+void t.test('a browser keeps its lock if the retries of a large read fill both of its connections', async t => {
+  const scenario = onStore({}, async testbed => {
+    const db = await testbed.connect()
+    await db.put('large', 'x'.repeat(1_000_000))
+    useThinLink(testbed, db, 'browser', 140)
+    const lock = await db.lock('report', { ttl: 5_000 })
+    await testbed.sleep(testbed.random.below(2_000))
+    await db.get('large', { timeout: 60_000 })
+    t.equal(lock.signal.aborted, false)
+    return {}
+  })
+  for (let seed = 1; seed <= 4; seed++) await scenario(seed)
+})
+
 void t.test('a holder counts its lease from the original renewal, which may be the one that is applied', async t => {
   const scenario = onStore({}, async testbed => {
     const [db, observer] = await Promise.all([testbed.connect(), testbed.connect()])

@@ -2,8 +2,8 @@
 //
 // A late renewal is followed by a ping, which a node answers without its disk or its peers. So if the pong arrives, the
 // cluster is slow, and a copy would only add load. Otherwise the first copy goes to the client's other node. If there
-// is none, or that does not help, the client dials a spare connection. It does so only with evidence of bulk data,
-// because each client of a stalled node would otherwise dial it again.
+// is none, if it is silent too, or if that copy does not help, the client dials a spare connection. It does so only
+// with evidence of bulk data, because each client of a stalled node would otherwise dial it again.
 //
 // A copy has the serials of its original, so the cluster applies only one of them. The holder cannot know which, and
 // counts its lease from the first sending.
@@ -67,7 +67,8 @@ export class RenewalHedging {
       // A browser cannot see a message that is still arriving, so it has to assume one.
       const received = (path.bytesReceived ?? Infinity) - receivedBefore
       const hasBulk = received > receivedBytesMax || this.#writes.flightBytes > writtenBytesMax
-      const other = (!isCopied && connections.alternativeTo(path, now)) || (hasBulk && connections.spare.use(path, now))
+      const alternative = isCopied ? null : connections.alternativeTo(path, now)
+      const other = alternative?.isOverdue(now) === false ? alternative : hasBulk && connections.spare.use(path, now)
       if (!other) return
       isCopied = true
       for (const batch of batches) batch.sendCopy(other, now)

@@ -5,13 +5,17 @@ import type { Testbed } from './testbed.ts'
 
 /** This is 1 Mbit/s. */
 export const thinBytesPerMs = 125
-const oneWayMs = 50
 
 /** A browser sees nothing of a message before all of it has arrived. */
 export type Runtime = 'node' | 'browser'
 
 /** Returns the client's end of each connection that has carried a message since this call. */
-export function useThinLink(testbed: Testbed, client: Client, runtime: Runtime): ReadonlySet<MemoryLink> {
+export function useThinLink(
+  testbed: Testbed,
+  client: Client,
+  runtime: Runtime,
+  oneWayMs = 50
+): ReadonlySet<MemoryLink> {
   const host = testbed.processOf(client).name
   const ends = new Set<MemoryLink>()
   /** The bytes that were sent to each end, and when the last of them leaves. */
