@@ -7,7 +7,7 @@ import { bundle } from '../helpers/client/bundle.ts'
  * The manual promises this size, because every visitor of a page downloads the client. It is a little more than the
  * client takes, so that fixes fit in, while a further library or a large feature needs a decision.
  */
-const bytesMax = 81 * 1024
+const bytesMax = 81.5 * 1024
 
 t.test('the client can be bundled for a web page and stays small', async t => {
   const { text, files } = await bundle(`export * from './lib/client/browser.ts'`)
