@@ -99,7 +99,8 @@ export interface RestoredMember {
 }
 
 interface RestoreOptions extends RestoredMember {
-  readonly file: string
+  /** The path of the backup, or a function that receives it and returns its path. */
+  readonly file: string | (() => Promise<string>)
   readonly keys?: BackupKeys
 }
 
@@ -112,8 +113,9 @@ interface RestoreOptions extends RestoredMember {
 export function restoreBackup(options: RestoreOptions): Promise<NewCluster> {
   const { file, keys, id, directory, withoutUsers = false, isCopy = false } = options
   return createClusterWith(directory, async () => {
-    // A large file takes long to read. By now an interruption leaves a trace, which keeps a node from starting empty.
-    const { header, fingerprint, snapshot } = await readBackup(file, keys)
+    // A large file takes long to receive and to read. By now an interruption leaves a trace, which keeps a node from
+    // starting empty.
+    const { header, fingerprint, snapshot } = await readBackup(typeof file === 'string' ? file : await file(), keys)
     return {
       id,
       initialMembers: membersFrom(fingerprint, options),

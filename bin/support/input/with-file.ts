@@ -6,16 +6,21 @@ import { pipeline } from 'node:stream/promises'
 
 export const standardStream = '-'
 
-/** Calls `use` with the name of the file. A pipe can be read only once, so it is written to a temporary file first. */
-export async function withFile<T>(file: string, use: (file: string) => Promise<T>): Promise<T> {
+/**
+ * Calls `use` with a function that returns the name of the file. A pipe can be read only once, so that function first
+ * writes it to a temporary file, which takes as long as its input does.
+ */
+export async function withFile<T>(file: string, use: (receive: () => Promise<string>) => Promise<T>): Promise<T> {
   const isInput = file === standardStream || file === '/dev/stdin'
-  if (!isInput && !(await isPipe(file))) return await use(file)
+  if (!isInput && !(await isPipe(file))) return await use(() => Promise.resolve(file))
   const { withTemporaryDirectory } = await import('../../../lib/offline/temporary-directory.ts')
-  return withTemporaryDirectory(async directory => {
-    const copy = join(directory, 'backup')
-    await pipeline(isInput ? process.stdin : createReadStream(file), createWriteStream(copy, { mode: 0o600 }))
-    return await use(copy)
-  })
+  return withTemporaryDirectory(directory =>
+    use(async () => {
+      const copy = join(directory, 'backup')
+      await pipeline(isInput ? process.stdin : createReadStream(file), createWriteStream(copy, { mode: 0o600 }))
+      return copy
+    })
+  )
 }
 
 /** False for a file that cannot be examined: its reader reports that. */
