@@ -13,7 +13,7 @@ type Dated = Pick<ObjectPosition, 'index' | 'time'> & { readonly slackMs?: numbe
 export type DateSpan = readonly [Dated, Dated]
 
 /** Right clocks of two nodes differ by less than this. */
-const skewMsMax = 1_000
+export const skewMsMax = 1_000
 /** A date is an upper bound. That of a full backup, for example, is taken only when the state has been flushed. */
 const delayMsMax = 60_000
 
