@@ -34,8 +34,9 @@ export class KvLocks {
     const { process, random } = caller
     const ttl = ttlMsLeast + random.below(ttlMsMax - ttlMsLeast)
     const wait = random.below(waitMsMax)
-    // The wait begins when the lease of the lock has been granted, and its error names the holder.
-    const lockMsMax = caller.timeoutMs + waitMsMax + holdersMsMax
+    // A lease that is granted late is first renewed, for up to its ttl. Then the wait begins, and its error names
+    // the holder.
+    const lockMsMax = caller.timeoutMs + ttl + waitMsMax + holdersMsMax
     const lock = await this.#calls.make(process, 'acquire a lock', () => db.lock('lock', { ttl, wait }), lockMsMax)
     this.#checkExclusive(lock)
     for (let left = random.below(4); left > 0 && !this.group.stopped; left--) {
