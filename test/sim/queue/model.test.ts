@@ -15,3 +15,7 @@ t.test('each step and each answer of the queue is one of the model', async t => 
 t.test('a new worker plans no retry by its own clock, while its node does not know the time yet', async t => {
   t.equal(await runQueueSeed(10, new Map()), null)
 })
+
+t.test('no job runs early around a moment with a single voter', async t => {
+  t.equal(await runQueueSeed(1_932_145, new Map()), null)
+})
