@@ -9,7 +9,7 @@ const skipCode = 77
 const outputLengthMax = 20_000
 
 export function isCommand(job: string): boolean {
-  return job.includes(' ')
+  return !job.startsWith('test/')
 }
 
 export async function runCommandJob(t: Test, command: string): Promise<void> {

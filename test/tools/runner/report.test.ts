@@ -19,6 +19,14 @@ t.test('a job whose tests were all skipped has not passed, and the report ends w
   ])
 })
 
+t.test('a file without an assertion fails, also beside one that has skipped a test', async t => {
+  t.capture(console, 'log', () => {})
+  const report = new Report(false)
+  const skipping = '# Subtest: left\n    ok 1 - a test # SKIP no program\n    1..1\nok 1 - left\n'
+  report.parser().end(`TAP version 14\n${skipping}# Subtest: empty\n    1..0\nok 2 - empty\n1..2\n`)
+  t.strictSame([Object.fromEntries(report.outcomes), report.ok], [{ left: 'skipped', empty: 'failed' }, false])
+})
+
 t.test('the report names each property that has held, with the number of its cases', async t => {
   const comments = t.capture(t, 'comment', () => {})
   reportCases(t, 24)

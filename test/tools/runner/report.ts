@@ -116,6 +116,8 @@ export class Report {
   }
 
   #endFile({ name, ok, time }: Result): void {
+    if (ok && !this.#tried.has(name) && !this.#skipped.some(line => line.startsWith(`${name} > `)))
+      return this.fail(name, 'the file has neither made an assertion of tap, nor skipped a test')
     const outcome = ok ? (this.#tried.has(name) ? 'passed' : 'skipped') : 'failed'
     this.#outcomes.set(name, outcome)
     print(outcome, name + ((time ?? 0) > slowMs ? ` (${Math.round(time! / 1000)} s)` : ''))
