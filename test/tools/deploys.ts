@@ -1,8 +1,9 @@
 // Lets a simulated platform deploy, scale and disturb clusters, one for each seed, and shrinks the
 // first case that fails.
-import { parseArgs } from 'node:util'
+
 import { runPlatform, shrinkPlatformCase } from '../helpers/sim/platform/platform.ts'
 import { drawCase, drawStormCase, drawTrafficCase, type PlatformCase } from '../helpers/sim/platform/steps.ts'
+import { parseCommandLine } from './command-line.ts'
 
 const usage = `npm run deploys -- [options]
   --seeds N    how many clusters (1000)
@@ -12,7 +13,7 @@ const usage = `npm run deploys -- [options]
   --traffic    only deploys of one container
   --case JSON  runs this case, as a failure has printed it, and prints all that happens`
 
-const { values } = parseArgs({
+const { values } = parseCommandLine('npm run deploys', {
   options: {
     seeds: { type: 'string', default: '1000' },
     seed: { type: 'string', default: '1' },

@@ -1,7 +1,8 @@
 // Simulates losses, restores and recoveries of clusters on an unreliable bucket, for as many seeds as wanted.
-import { parseArgs } from 'node:util'
+
 import { Violation } from '../../lib/sim/oracle/violation.ts'
 import { drawHistory, playEpisodes } from '../helpers/sim/backups/episodes.ts'
+import { parseCommandLine } from './command-line.ts'
 
 const usage = `npm run restores -- [options]
   --seeds N   how many (100)
@@ -9,7 +10,7 @@ const usage = `npm run restores -- [options]
   --keys      two of the three episodes concern encryption
   --log       prints the log of a seed that fails`
 
-const { values } = parseArgs({
+const { values } = parseCommandLine('npm run restores', {
   options: {
     seeds: { type: 'string', default: '100' },
     seed: { type: 'string', default: '1' },

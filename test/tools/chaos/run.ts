@@ -2,7 +2,6 @@
 // calls is linearizable.
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
 import { type Test, t } from 'tap'
 import { Random } from '../../../lib/base/random.ts'
 import { type Client, connect } from '../../../lib/client/client.ts'
@@ -14,13 +13,14 @@ import type { Calls } from '../../../lib/sim/workload/workload.ts'
 import { RealCluster, statusOnce } from '../../helpers/cluster/real-cluster.ts'
 import { SmallDisk } from '../../helpers/cluster/small-disk.ts'
 import { until } from '../../helpers/time/awaited.ts'
+import { parseCommandLine } from '../command-line.ts'
 
 const usage = `npm run chaos -- [options]
   --minutes N   how long (2)
   --seed N      selects the faults and calls; their timing is that of the machine (1)
   --nodes N     number of processes (3)`
 
-const { values } = parseArgs({
+const { values } = parseCommandLine('npm run chaos', {
   options: {
     minutes: { type: 'string', default: '2' },
     seed: { type: 'string', default: '1' },

@@ -2,10 +2,10 @@
 // the model may break a safety rule.
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { parseArgs } from 'node:util'
 import { printLine } from '../../../bin/support/output/print.ts'
 import type { FaultClass } from '../../../lib/sim/faults/schedule.ts'
 import type { CoreStep } from '../../../lib/sim/trace/core-steps.ts'
+import { parseCommandLine, refuse } from '../command-line.ts'
 import { planted } from '../mutants/all.ts'
 import { withMutant } from '../mutants/compile-mutant.ts'
 import { explore } from './explore.ts'
@@ -23,7 +23,7 @@ const usage = `npm run model -- [FILE...] [options]
 
 /** Exit code if a run is no behaviour of the model, or a behaviour breaks a rule. */
 const rejectedCode = 3
-const { values, positionals } = parseArgs({
+const { values, positionals } = parseCommandLine('npm run model', {
   allowPositionals: true,
   options: {
     behaviours: { type: 'string', default: '10000' },
@@ -38,8 +38,7 @@ const [seed, seeds, behavioursMax] = [numberOf('seed'), numberOf('seeds'), numbe
 
 function numberOf(option: 'seed' | 'seeds' | 'behaviours'): number {
   if (/^\d+$/.test(values[option])) return Number(values[option])
-  console.error(`--${option} must be a whole number, not '${values[option]}'`)
-  return process.exit(2)
+  return refuse(`--${option} must be a whole number, not '${values[option]}'`)
 }
 
 function report(name: string, { steps, refusal }: RunFollower): void {

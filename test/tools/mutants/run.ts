@@ -3,8 +3,8 @@
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { availableParallelism } from 'node:os'
-import { parseArgs } from 'node:util'
 import { printJson, printLine } from '../../../bin/support/output/print.ts'
+import { parseCommandLine, refuse } from '../command-line.ts'
 import { simulatorFlags } from '../runner/compiler-flags.ts'
 import { planted } from './all.ts'
 import { withMutant } from './compile-mutant.ts'
@@ -19,7 +19,7 @@ const usage = `npm run mutants -- [NAME...] [options]
   --children N       processes at a time (half the CPUs, at most 2)
   --json             prints the results as JSON`
 
-const { values, positionals } = parseArgs({
+const { values, positionals } = parseCommandLine('npm run mutants', {
   allowPositionals: true,
   options: {
     part: { type: 'string', default: '1/1' },
@@ -42,11 +42,6 @@ interface Result {
   /** Code and text of the first violation; without one, null and the reason. */
   readonly by: string | null
   readonly text: string
-}
-
-function refuse(text: string): never {
-  console.error(text)
-  process.exit(2)
 }
 
 /** Runs the tasks in one process. Returns the first violation of each, or the reason why the process has no result. */

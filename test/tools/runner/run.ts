@@ -1,8 +1,8 @@
 // Runs test files and commands from one queue, in a few processes.
 import { availableParallelism } from 'node:os'
-import { parseArgs } from 'node:util'
 import { relativePath } from '../../helpers/portable-paths.ts'
 import { runSeed } from '../../helpers/seeds.ts'
+import { parseCommandLine, refuse } from '../command-line.ts'
 import { bundle } from './bundle.ts'
 import { isCommand } from './command-job.ts'
 import { root } from './compile.ts'
@@ -22,23 +22,19 @@ const usage = `npm test -- [PATH...] [options]
 /** Many jobs mostly wait for timers, so one further process uses the time that they leave. */
 const processCount = availableParallelism() + 1
 
-const { values, positionals } = parseCommandLine()
-
-function parseCommandLine() {
-  const flag = { type: 'boolean', default: false } as const
-  const part = { type: 'string', default: '1/1' } as const
-  const options = { all: flag, ci: flag, part, list: flag, only: flag, times: flag, help: flag }
-  try {
-    return parseArgs({ allowPositionals: true, options })
-  } catch (error) {
-    return refuse(`${(error as Error).message.split(/\.\s/, 1)[0]}: npm test -- --help lists the options`)
+const flag = { type: 'boolean', default: false } as const
+const { values, positionals } = parseCommandLine('npm test', {
+  allowPositionals: true,
+  options: {
+    all: flag,
+    ci: flag,
+    part: { type: 'string', default: '1/1' },
+    list: flag,
+    only: flag,
+    times: flag,
+    help: flag
   }
-}
-
-function refuse(text: string): never {
-  console.error(text)
-  process.exit(2)
-}
+})
 
 function filesAt(paths: readonly string[]): string[] {
   if (values.ci) refuse('--ci runs a fixed list of jobs, so it takes no path')

@@ -4,9 +4,9 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { parseArgs } from 'node:util'
 import { relativePath, visiblePathsUnder } from '../../../helpers/portable-paths.ts'
 import { runSeed } from '../../../helpers/seeds.ts'
+import { parseCommandLine, refuse } from '../../command-line.ts'
 import type * as Bundle from '../../runner/bundle.ts'
 import { root } from '../../runner/compile.ts'
 import { draw, instrument, type RandomMutant, switches } from './sample.ts'
@@ -20,19 +20,17 @@ const usage = `npm run mutants:random -- SOURCE... [options]
   --after FILE  counts as found what this output of an earlier run has found; may be repeated
   --list        prints the sample and runs nothing`
 
-const { values, positionals } = orRefuse(() =>
-  parseArgs({
-    allowPositionals: true,
-    options: {
-      count: { type: 'string', default: '40' },
-      seed: { type: 'string', default: '1' },
-      tests: { type: 'string', multiple: true, default: ['test/'] },
-      after: { type: 'string', multiple: true, default: [] },
-      list: { type: 'boolean', default: false },
-      help: { type: 'boolean', default: false }
-    }
-  })
-)
+const { values, positionals } = parseCommandLine('npm run mutants:random', {
+  allowPositionals: true,
+  options: {
+    count: { type: 'string', default: '40' },
+    seed: { type: 'string', default: '1' },
+    tests: { type: 'string', multiple: true, default: ['test/'] },
+    after: { type: 'string', multiple: true, default: [] },
+    list: { type: 'boolean', default: false },
+    help: { type: 'boolean', default: false }
+  }
+})
 
 /** These read the text of the sources or the history, which the copy does not keep. */
 const unsuitable = /^test\/(check|system\/compat)\//
@@ -42,11 +40,6 @@ const patientMs = 600_000
 /** With a mutant, a test hangs if it takes this long, compared with its time without. */
 function hangMs(usualMs = 0): number {
   return 3 * usualMs + 5_000
-}
-
-function refuse(text: string): never {
-  console.error(text)
-  process.exit(2)
 }
 
 function orRefuse<T>(read: () => T): T {
