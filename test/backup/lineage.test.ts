@@ -5,8 +5,10 @@ import {
   findParent,
   findPrevious,
   type Generation,
+  readBackupHead,
   readLineage,
-  readLineageEnd
+  readLineageEnd,
+  writeBackupHead
 } from '../../lib/backup/objects/lineage.ts'
 import { isClusterId, ownerName, partName, stateDirectory } from '../../lib/backup/objects/object-names.ts'
 import { claimBackup, type GenerationClaimParts } from '../../lib/backup/upload/generation-claim.ts'
@@ -83,4 +85,16 @@ t.test('an ephemeral cluster learns that it was replaced without reading all gen
   const parts = { store, runtime, options: { ephemeral: true } } as unknown as GenerationClaimParts
   t.match(await claimBackup(parts, { kind: 'complete' }), { kind: 'refused', reason: /^cluster e+ has taken over/ })
   t.same([...read].filter(name => name.startsWith('owner/')).toSorted(), [ownerName(41), ownerName(43)])
+})
+
+t.test('a head whose addresses or secrets are no list is corrupt', async t => {
+  const { store } = await bucketOf('a')
+  const owner = (await readLineage(store))[0]!
+  const head = { nonce: 1, isClosed: false, revision: 0, promised: 0, restorable: null }
+  for (const field of ['addresses', 'secrets']) {
+    await writeBackupHead(store, owner, { ...head, [field]: ['a'] })
+    t.has(await readBackupHead(store, owner), { [field]: ['a'] })
+    await writeBackupHead(store, owner, { ...head, [field]: 'a' })
+    await t.rejects(readBackupHead(store, owner), { code: 'CORRUPT' })
+  }
 })

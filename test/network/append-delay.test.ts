@@ -64,6 +64,14 @@ t.test('a reply keeps its flags beside the clock', async t => {
     t.strictSame(newLink().carry({ ...reply, ...flags }, 1), { ...reply, ...flags })
 })
 
+t.test('a message without the clock stays as it is', async t => {
+  const receiver = new AppendDelay({ now: () => 1_000 })
+  for (const message of [{ ...append, quorumSilentMs: undefined }, reply]) {
+    const envelope = { from: keyOf('n1'), to: keyOf('n2'), term: 1, message }
+    t.equal(receiver.read(envelope), envelope)
+  }
+})
+
 t.test('only a member of protocol 5 gets the clock', async t => {
   const [from, to] = [keyOf('n1'), keyOf('n2')]
   const options = { env: realEnv(), self: from, queueBytesMax: 100, requestsMax: 1 }

@@ -322,7 +322,9 @@ class Follower {
   readonly raft = new FakeRaft()
   readonly installed: number[] = []
   discarded = 0
+  replaced = 0
   keep = (_error?: Error): void => {}
+  endInstallation = (_error: Error | null): void => {}
   readonly sources: StateSources
 
   constructor(fail: (text: string) => void) {
@@ -340,7 +342,10 @@ class Follower {
       }
     }
     const start = { index: 0 }
-    const advanceBase = ({ index }: LogStart): unknown => this.installed.push(index)
+    const advanceBase = ({ index }: LogStart, done: (error: Error | null) => void): void => {
+      this.installed.push(index)
+      this.endInstallation = done
+    }
     const log = { base: start, tail: start, endBefore: () => start, advanceBase }
     this.sources = new StateSources({
       run: this.run,
@@ -356,7 +361,7 @@ class Follower {
       createSnapshotTarget: (_state, done) => done(null, target),
       step: () => {},
       end: () => this.run.end(),
-      stateReplaced: () => {},
+      stateReplaced: () => void this.replaced++,
       failed: error => fail(error.message),
       installFailed: error => fail(error.message),
       warn: fail
@@ -374,6 +379,20 @@ t.test('a snapshot that is complete only after the end of the run is not install
     if (ends) follower.run.end()
     follower.keep()
     t.same(follower.installed, ends ? [] : [last.index])
+  }
+  t.end()
+})
+
+t.test('a state is not replaced if the log cannot begin at its snapshot', t => {
+  for (const error of [null, new Error('EIO')]) {
+    const failures: string[] = []
+    const follower = new Follower(line => failures.push(line))
+    const { receiver } = follower.sources
+    receiver.onOffer({ from: leader, meta: metaOf(state) })
+    receiver.onChunk(leader, { last, offset: 0, bytes: state }, () => {})
+    follower.keep()
+    follower.endInstallation(error)
+    t.strictSame([follower.replaced, failures], error === null ? [1, []] : [0, ['EIO']])
   }
   t.end()
 })

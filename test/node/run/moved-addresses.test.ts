@@ -26,6 +26,7 @@ t.test('a list that replaces all addresses holds until the log has a newer one',
   t.equal(addressesWith(newList, undefined, [old, halfMoved]).listed(n2), 'new:2', 'after a restart')
   t.equal(addressesWith(newList, undefined, [membershipOf([2, 3])]).listed(n2), 'new:2', 'while the node joins')
   t.equal(addressesWith(newList).listed({ ...n2, address: 'newer:2' }), undefined)
+  t.equal(addressesWith(newList).listed({ ...n2, address: n3.address }), undefined, 'n2 has taken the place of n3')
   t.equal(addressesWith({ ...newList, n3: n3.address }).listed(n2), undefined, 'not all have moved')
   t.equal(addressesWith({ n2: 'new:2' }).listed(n2), undefined, 'the list does not have this node')
 })
