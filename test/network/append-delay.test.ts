@@ -66,7 +66,7 @@ t.test('a reply keeps its flags beside the clock', async t => {
 
 t.test('a message without the clock stays as it is', async t => {
   const receiver = new AppendDelay({ now: () => 1_000 })
-  for (const message of [{ ...append, quorumSilentMs: undefined }, reply]) {
+  for (const message of [append, reply]) {
     const envelope = { from: keyOf('n1'), to: keyOf('n2'), term: 1, message }
     t.equal(receiver.read(envelope), envelope)
   }
