@@ -78,7 +78,7 @@ async function runTerminals(lines) {
   if (new Set(results).size < lines.length) throw new Error('two terminals have printed the same')
   for (const { child, ended } of terminals) {
     child.kill('SIGINT')
-    if ((await ended) !== 0) throw new Error('a program has failed at Ctrl-C')
+    if ((await ended) !== 0) throw new Error(`a program has ended with ${child.signalCode ?? child.exitCode} at Ctrl-C`)
   }
 }
 
