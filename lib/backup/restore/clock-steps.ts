@@ -38,7 +38,7 @@ export function locateTime(
 }
 
 function runsOf({ generation, states, logs, idleUntil }: GenerationContent, previousEnd: number): Dated[][] {
-  const starts = [previousEnd, generation.time || previousEnd].map(time => ({ index: -1, time }))
+  const starts = [previousEnd, generation.time].filter(time => time > 0).map(time => ({ index: -1, time }))
   const runs: Dated[][] = []
   for (const each of [...starts, ...[...states, ...logs].toSorted(byPosition)]) {
     const isLater = ({ time, slackMs = delayMsMax }: Dated): boolean =>
