@@ -98,3 +98,13 @@ t.test('a head whose addresses or secrets are no list is corrupt', async t => {
     await t.rejects(readBackupHead(store, owner), { code: 'CORRUPT' })
   }
 })
+
+t.test('a head whose machine version or end of a dispute is no count is corrupt', async t => {
+  const { store } = await bucketOf('a')
+  const owner = (await readLineage(store))[0]!
+  const head = { nonce: 1, isClosed: false, revision: 0, promised: 0, restorable: null }
+  for (const field of ['machineVersion', 'disputedUntil']) {
+    await writeBackupHead(store, owner, { ...head, [field]: 'a' })
+    await t.rejects(readBackupHead(store, owner), { code: 'CORRUPT' })
+  }
+})

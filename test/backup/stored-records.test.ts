@@ -4,6 +4,7 @@ import {
   type BackupHead,
   claimGeneration,
   type GenerationRecord,
+  openDispute,
   type Restorable,
   type RestoreMark,
   readBackupHead,
@@ -53,6 +54,7 @@ const heads = combinations<BackupHead>({
   restorable: [null, first!, ...others],
   secrets: [undefined, [], ['a', 'b']],
   addresses: [undefined, [], ['a:7000', 'b:7000']],
+  disputedUntil: [undefined, 11, openDispute],
   machineVersion: [undefined, 6],
   isDefinedMachine: [undefined, true]
 })

@@ -96,9 +96,16 @@ export interface BackupHead extends MachineMark {
   readonly secrets?: readonly string[] | undefined
   /** Where the members of the owner run. Ephemeral clusters, and releases up to 0.10.0, do not write it. */
   readonly addresses?: readonly string[] | undefined
+  /**
+   * The voters' clocks have disagreed at some time before this one, so earlier dates may be wrong. It is `openDispute`
+   * while they still disagree. Releases up to 0.10.0 do not write it.
+   */
+  readonly disputedUntil?: number | undefined
   /** The machine version that is active, or about to be. Releases before 0.5.0 do not write it. */
   readonly machineVersion?: number | undefined
 }
+
+export const openDispute = Number.MAX_SAFE_INTEGER
 
 /** The object by which the node that restores a new cluster reports its progress to the other founders. */
 export interface RestoreMark {
@@ -447,7 +454,8 @@ function isRestoreMark(fields: Fields): fields is Fields & RestoreMark {
 
 function isHead(fields: Fields): fields is Fields & BackupHead {
   const { nonce, isClosed, revision, promised, restorable, secrets = [], addresses = [], machineVersion = 0 } = fields
-  if (!Array.isArray(secrets) || !Array.isArray(addresses) || !isCount(machineVersion)) return false
+  const { disputedUntil = 0 } = fields
+  if (![secrets, addresses].every(Array.isArray) || ![machineVersion, disputedUntil].every(isCount)) return false
   const { index, chain, time, stateIndex } = Object(restorable) as Fields
   const isPosition = [index, time, stateIndex].every(isCount) && (chain === null || isCount(chain))
   return (

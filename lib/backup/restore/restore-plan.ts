@@ -36,7 +36,7 @@ export interface RestoreLimit {
   readonly time?: number | undefined
   /** The revision to restore, for the key-value store. */
   readonly revision?: number | undefined
-  /** Called if the dates of the backup show that a clock was wrong, so that `time` may give another moment. */
+  /** Called if the backup shows that a clock was wrong, so that `time` may give another moment. */
   readonly warn?: (line: string) => void
 }
 
@@ -211,6 +211,7 @@ async function planTime(
   warn: RestoreLimit['warn']
 ): Promise<RestorePlan> {
   let doubt: string | null = null
+  let dispute: string | null = null
   // Newer generations are tried first, because a replaced cluster may have kept running beside its successor.
   for (const [at, generation] of [...lineage.entries()].toReversed()) {
     // The date of a generation may be wrong, so it is skipped only if that of the one before it agrees.
@@ -219,11 +220,13 @@ async function planTime(
     const content = await listGeneration(store, lineage, generation)
     const { stepMs, places } = locateTime(content, await readPreviousEnd(store, lineage, generation), time)
     if (stepMs > 0) doubt = `its dates go back by ${formatDuration(stepMs)}, so a clock was wrong`
+    if (time <= (content.head?.disputedUntil ?? -1)) dispute = "the voters' clocks have disagreed"
     if (places.length > 1) break
     const plan = await (stepMs === 0 ? cutInRange(store, content, time) : cutAtPlace(store, content, places[0], time))
     if (plan === null) continue
-    if (doubt !== null)
-      warn?.(`${store.url} may restore another moment than ${formatMoment(time)}: ${doubt}; check the data`)
+    const reason = doubt ?? dispute
+    if (reason !== null)
+      warn?.(`${store.url} may restore another moment than ${formatMoment(time)}: ${reason}; check the data`)
     return plan
   }
   if (doubt !== null)

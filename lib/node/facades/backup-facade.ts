@@ -30,6 +30,11 @@ export class BackupFacade {
     return this.#components.gate.health.leaderWithoutBackup
   }
 
+  /** See `AgreedClock.isDisputed`. */
+  get isTimeDisputed(): boolean | null {
+    return this.#components.agreedClock.isDisputed
+  }
+
   /** Call it when the backup may allow more commits than before. */
   resumeCommits(): void {
     this.#components.gate.resume()

@@ -58,12 +58,7 @@ export class AgreedClock {
     if (own === undefined) return undefined
     const { self, membership } = raft.status
     const { voters } = membership
-    const times = voters.flatMap(voter => {
-      const clock = this.#peers.get(voter)?.clock
-      return voter === self ? own : clock?.isKnown === true ? clock.now() : []
-    })
-    const median = times.length === 0 ? own : medianOf(times)
-    const confirming = times.filter(time => Math.abs(time - median) <= confirmingMs).length
+    const { times, median, confirming } = this.#compare(own)
     const needed = voters.includes(self) ? (voters.length >> 1) + 1 : 1
     if (confirming >= needed || (times.length > 0 && times.length === voters.length)) this.#confirmedAt = env.now()
     else {
@@ -72,6 +67,23 @@ export class AgreedClock {
       if (heard < needed || env.now() - this.#confirmedAt < patienceMs) return unknownTime
     }
     return Math.floor(median)
+  }
+
+  /** Whether at most half of the known clocks confirm the time, so that it may be wrong. Null if there is no time. */
+  get isDisputed(): boolean | null {
+    if ((this.time() ?? unknownTime) === unknownTime) return null
+    const { times, confirming } = this.#compare(this.#parts.env.wallClock!())
+    return 2 * confirming <= times.length
+  }
+
+  #compare(own: number): { readonly times: number[]; readonly median: number; readonly confirming: number } {
+    const { self, membership } = this.#parts.raft.status
+    const times = membership.voters.flatMap(voter => {
+      const clock = this.#peers.get(voter)?.clock
+      return voter === self ? own : clock?.isKnown === true ? clock.now() : []
+    })
+    const median = times.length === 0 ? own : medianOf(times)
+    return { times, median, confirming: times.filter(time => Math.abs(time - median) <= confirmingMs).length }
   }
 
   onPeerConnected(member: MemberKey, { tellsTime }: PeerInfo): void {

@@ -11,15 +11,21 @@ import { SimBucket } from '../object-store.ts'
 import { epoch, keepMs } from '../platform/instance-backup.ts'
 import { stateDiskOf } from './backed-up-node.ts'
 
-/** A cluster whose backup can be restored. */
-export async function backedUp(count: number, ephemeral: boolean, more: Partial<SimClusterOptions> = {}) {
+/**
+ * A cluster whose backup can be restored.
+ * @param clockErrors - How far the clocks of single nodes are ahead.
+ */
+export async function backedUp(
+  count: number,
+  ephemeral: boolean,
+  more: Partial<SimClusterOptions> = {},
+  clockErrors = new Map<string, number>()
+) {
   const cluster = new SimCluster({ seed: 1, nodes: 0, machine: keyValueMachines, ...more })
   const { world } = cluster
   const bucket = new SimBucket(world)
   const uploaders = new Map<string, BackupUploader>()
   const clock = { offset: epoch }
-  /** How far the clocks of single nodes are ahead. */
-  const clockErrors = new Map<string, number>()
   const warnings: string[] = []
   const losses: Error[] = []
   const backup: SimNodeParts['backup'] = (node, env) => {
