@@ -78,7 +78,10 @@ t.test('calls that need version 2 are refused with a reason until all voters sup
   const db = cluster.client()
   await db.put('k', '1')
   const swap = (timeout: string) => db.txn().if(cmp('k').value.eq('1')).then(op.put('k', '2')).commit({ timeout })
-  await t.rejects(swap('1s'), { code: 'TIMED_OUT', fate: 'not-applied', message: /it needs machine version 2/ })
+  const error = await swap('1s').catch(reason => reason)
+  t.match(error, { code: 'TIMED_OUT', message: /it needs machine version 2/ })
+  // The client retries until the timeout. If an attempt is in flight at that moment, only the cluster knows the fate.
+  t.equal(error.fate === 'unknown' ? await db.resolve(error.operationId) : error.fate, 'not-applied')
   t.match(await db.get('k'), { value: '1' })
   t.ok((await db.put('other', '1')).revision > 0, 'what version 1 knows goes on')
   const waits = swap('60s')

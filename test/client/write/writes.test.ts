@@ -337,6 +337,25 @@ void t.test('after a refusal the same batch is sent again before all later ones'
   await rig.settled(db.close())
 })
 
+void t.test('a refused write that times out is not applied, unless an attempt is still in flight', async t => {
+  for (const [refusals, fate] of [
+    [Infinity, 'not-applied'],
+    [1, 'unknown']
+  ] as const) {
+    const rig = new ClientHarness(1)
+    const db = await rig.readyClient()
+    let attempts = 0
+    rig.node('n1').intercept = (frame, link) => {
+      if (frame[4] !== command) return false
+      if (attempts++ < refusals) link.refuse(frame, { code: 'UNAVAILABLE', retryAfterMs: 100 })
+      return true
+    }
+    t.match(await rig.rejection(db.put('k', 'v', { timeout: 150 })), { code: 'TIMED_OUT', fate })
+    t.equal(attempts, 2)
+    await rig.settled(db.close())
+  }
+})
+
 void t.test('a refused command fails alone after an attempt with an unknown fate, and keeps that fate', async t => {
   const rig = new ClientHarness()
   const db = await rig.readyClient()
