@@ -25,5 +25,5 @@ async function stop(): Promise<void> {
   await node.stop()
   process.exit()
 }
-process.once('SIGINT', () => void stop())
-process.once('SIGTERM', () => void stop())
+process.on('SIGINT', () => void stop())
+process.on('SIGTERM', () => void stop())

@@ -42,4 +42,4 @@ function stop() {
   for (const socket of wss.clients) socket.terminate()
   void node.stop({ after: server })
 }
-process.once('SIGINT', stop).once('SIGTERM', stop)
+process.on('SIGINT', stop).on('SIGTERM', stop)

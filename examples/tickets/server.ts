@@ -43,7 +43,7 @@ const server = app.use(answerError).listen(port, '127.0.0.1', error => {
   if (error) throw error
   console.log(`listening on http://127.0.0.1:${port}/`)
 })
-process.once('SIGINT', () => {
+process.on('SIGINT', () => {
   server.close().closeAllConnections()
   void node.stop()
 })

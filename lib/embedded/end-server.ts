@@ -17,12 +17,21 @@ const noticeMs = 1_000
  */
 const closeMsMax = 5_000
 
+/** A second signal calls `stop` again. That call must wait too, but Bun calls back a second `close` immediately. */
+const endings = new WeakMap<object, Promise<void>>()
+
 /**
  * Stops accepting connections, and resolves when all requests are answered and no connection is left, or after
  * `closeMsMax`. `server.close` alone is not enough: it immediately ends idle connections, on which a request may be
  * arriving, and never ends busy ones.
  */
-export async function endServer(server: Server | Http2Server | Http2SecureServer): Promise<void> {
+export function endServer(server: Server | Http2Server | Http2SecureServer): Promise<void> {
+  const ending = endings.get(server) ?? closeServer(server).finally(() => endings.delete(server))
+  endings.set(server, ending)
+  return ending
+}
+
+async function closeServer(server: Server | Http2Server | Http2SecureServer): Promise<void> {
   askClientsToLeave(server)
   const control = new AbortController()
   const closed = new Promise<void>(resolve => {

@@ -1,6 +1,6 @@
 // A store that stops after an HTTP/2 server completes its requests and leaves none of its connections open.
-import { once } from 'node:events'
-import type { IncomingMessage } from 'node:http'
+import { EventEmitter, once } from 'node:events'
+import type { Server as HttpServer, IncomingMessage } from 'node:http'
 import { type ClientHttp2Session, connect, createSecureServer, createServer, type ServerHttp2Stream } from 'node:http2'
 import { Agent, get } from 'node:https'
 import { type AddressInfo, createConnection, type Server } from 'node:net'
@@ -40,6 +40,37 @@ t.test('the requests of a session can use the store until they are answered, and
   t.same(await Promise.all(answers), ['answer', 'answer'])
   await stopped
   t.same(events, ['goaway', 'close'])
+})
+
+t.test('a second stop waits for the request in flight, like the first', async t => {
+  const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', dataDir: t.testdir({}), ballast: '0' })
+  const server = createServer()
+  const session = connect(`http://127.0.0.1:${await listen(server)}`)
+  const answer = ask(session)
+  const [stream] = (await once(server, 'stream')) as [ServerHttp2Stream]
+  const stops = [store.stop({ after: server }), store.stop({ after: server })]
+  await store.db.put('key', 'value')
+  stream.respond()
+  stream.end('answer')
+  t.equal(await answer, 'answer')
+  session.close()
+  await Promise.all(stops)
+})
+
+t.test('a server is closed once while it ends, and again when it has listened again', async t => {
+  // Bun's HTTP server is no `net.Server`, and its second `close` does not wait for the requests.
+  const callbacks: (() => void)[] = []
+  const server = Object.assign(new EventEmitter(), {
+    close: (callback: () => void) => callbacks.push(callback),
+    closeIdleConnections: () => {},
+    closeAllConnections: () => {}
+  }) as unknown as HttpServer
+  for (const closes of [1, 2]) {
+    const ends = [endServer(server), endServer(server)]
+    t.equal(callbacks.length, closes)
+    callbacks.at(-1)!()
+    await Promise.all(ends)
+  }
 })
 
 t.test('a server for both versions of HTTP ends each kind of connection, and none of another server', async t => {
