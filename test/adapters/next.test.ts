@@ -1,5 +1,5 @@
 // The decisions of the cache handler for Next.js, over a real store. Next.js is too large to install for every run, so
-// a map stands in for its caches here. `.ci/next.mjs` runs the handler in Next.js.
+// a map stands in for its caches here. `.ci/jobs/next.mjs` runs the handler in Next.js.
 import { type Test, t } from 'tap'
 import { NextCaches, type TagTimes } from '../../lib/adapters/next/caches.ts'
 import { defineCacheHandler } from '../../lib/adapters/next/handler.ts'

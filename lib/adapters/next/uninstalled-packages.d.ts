@@ -1,4 +1,4 @@
-// What adapters use of packages that are not installed here. `.ci/next.mjs` installs them.
+// What adapters use of packages that are not installed here. `.ci/jobs/next.mjs` installs them.
 
 declare module 'next/dist/server/lib/incremental-cache/file-system-cache.js' {
   const module: { readonly default: new (context: object) => import('./interfaces.ts').ResponseCache }

@@ -1,5 +1,5 @@
 // The built code keeps its meaning when a bundler indents, minifies or shakes it.
-// `.ci/bundlers.mjs` tries each bundler.
+// `.ci/jobs/bundlers.mjs` tries each bundler.
 import { readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { build, transform } from 'esbuild'

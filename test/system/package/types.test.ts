@@ -63,7 +63,7 @@ for (const setting of settings) {
   })
 }
 
-// `.ci/declarations.mjs` tries each entry in this way, and also with an older compiler.
+// `.ci/jobs/declarations.mjs` tries each entry in this way, and also with an older compiler.
 t.test('a program that imports only stretto/machine can export its machine and its calls', async t => {
   const calls = `import { type MachineChannel, machineClient } from 'stretto/machine'
     export const open = (channel: MachineChannel) => ({ ...machineClient<typeof tickets>(channel) })

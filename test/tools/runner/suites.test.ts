@@ -1,6 +1,6 @@
 // Which jobs `npm test`, `.ci/run` and `.ci/run --all` have.
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { t } from 'tap'
 import { root } from './compile.ts'
 import { isAt, jobsOf, partOf, quickPaths, requiredSystemPaths, testFiles } from './suites.ts'
@@ -39,4 +39,24 @@ t.test('the paths and the commands name files that exist', async t => {
   const empty = [...quickPaths, ...requiredSystemPaths].filter(path => !files.some(file => isAt(file, [path])))
   const named = everything.flatMap(job => job.match(/(?:\.ci|test)\/[\w./-]+/g) ?? [])
   t.strictSame([...empty, ...named.filter(file => !existsSync(join(root, file)))], [])
+})
+
+t.test('each file in .ci/jobs/ runs, and the scripts of .ci/ name files that exist', async t => {
+  const textOf = (path: string): string => readFileSync(join(root, path), 'utf8')
+  const filesIn = (directory: string): string[] =>
+    readdirSync(join(root, directory), { withFileTypes: true })
+      .filter(entry => entry.isFile())
+      .map(({ name }) => `${directory}/${name}`)
+  const commands = new Set([...everything, textOf('.ci/documents')].join(' ').split(/\s+/))
+  const unused = filesIn('.ci/jobs').filter(file => !commands.has(file))
+  t.strictSame(unused, [])
+  // Most jobs run only before a release, which is late to find a page that has moved.
+  const named = ['.ci', '.ci/jobs', '.ci/support', '.github/workflows'].flatMap(filesIn).flatMap(script => {
+    const text = textOf(script)
+    const imports = [...text.matchAll(/^import .* from '(\..+)'$/gm)].map(([, path]) => join(dirname(script), path!))
+    return [...imports, ...(text.match(/(?<![\w./-])(?:\.ci|docs|examples|test)\/[\w./-]*\w/g) ?? [])]
+  })
+  const missing = named.filter(file => !existsSync(join(root, file)))
+  t.ok(named.length > 100)
+  t.strictSame(missing, [])
 })

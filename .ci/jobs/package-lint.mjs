@@ -1,6 +1,6 @@
 // Checks the manifest and the types of the packed package with publint and @arethetypeswrong/cli. Warnings fail too.
 import { execFileSync } from 'node:child_process'
-import { UserDirectory } from './user-directory.mjs'
+import { UserDirectory } from '../support/user-directory.mjs'
 
 // The versions are exact, because a new rule must not fail a commit that has nothing to do with it.
 const user = new UserDirectory('publint@0.3.25', '@arethetypeswrong/cli@0.18.5')

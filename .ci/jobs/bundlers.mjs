@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
-import { orderOutput, orderProgram } from './manual.mjs'
-import { UserDirectory } from './user-directory.mjs'
+import { orderOutput, orderProgram } from '../support/manual.mjs'
+import { UserDirectory } from '../support/user-directory.mjs'
 
 const bundlers = {
   esbuild: {
@@ -48,7 +48,7 @@ const bundlers = {
 
 const name = process.argv[2]
 if (!Object.hasOwn(bundlers, name)) {
-  console.error(`usage: node .ci/bundlers.mjs ${Object.keys(bundlers).join('|')}`)
+  console.error(`usage: node .ci/jobs/bundlers.mjs ${Object.keys(bundlers).join('|')}`)
   process.exit(2)
 }
 const user = new UserDirectory(...bundlers[name].packages)

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { chownSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { freePort, UserDirectory } from './user-directory.mjs'
+import { freePort, UserDirectory } from '../support/user-directory.mjs'
 
 const pathOf = program => spawnSync('sh', ['-c', `command -v ${program}`], { encoding: 'utf8' }).stdout.trim()
 for (const program of ['initdb', 'psql', 'duckdb'].filter(program => pathOf(program) === '')) {
@@ -38,7 +38,7 @@ try {
     Object.assign(process.env, { PGHOST: directory, PGUSER: 'postgres', STRETTO_ENDPOINTS: address })
     user.run(process.execPath, [resolve('bin/stretto.js'), 'wait-ready'])
     const guide = readFileSync('docs/develop/postgresql.md', 'utf8').replaceAll('127.0.0.1:7001', address)
-    console.log(user.run(process.execPath, [resolve('.ci/readme.mjs'), user.write('guide.md', guide)]))
+    console.log(user.run(process.execPath, [resolve('.ci/support/readme.mjs'), user.write('guide.md', guide)]))
   } finally {
     control('stop', '--mode', 'immediate')
   }

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { cpSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort, UserDirectory } from './user-directory.mjs'
+import { freePort, UserDirectory } from '../support/user-directory.mjs'
 
 const example = JSON.parse(readFileSync('examples/auction/package.json', 'utf8'))
 const packages = Object.entries({ ...example.dependencies, ...example.devDependencies }).map(each => each.join('@'))

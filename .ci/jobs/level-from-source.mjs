@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { blockOf, orderOutput, orderProgram } from './manual.mjs'
-import { UserDirectory } from './user-directory.mjs'
+import { blockOf, orderOutput, orderProgram } from '../support/manual.mjs'
+import { UserDirectory } from '../support/user-directory.mjs'
 
 const user = new UserDirectory()
 user.run('bash', ['-euc', blockOf('docs/operate/requirements.md', 'apk add').replace(/^apk .*/, '')])

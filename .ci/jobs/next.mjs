@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort, UserDirectory } from './user-directory.mjs'
+import { freePort, UserDirectory } from '../support/user-directory.mjs'
 
 process.env.NEXT_TELEMETRY_DISABLED = '1'
 const user = new UserDirectory(`next@${process.env.NEXT ?? 16}`, 'react', 'react-dom')

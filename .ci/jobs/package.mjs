@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { orderOutput, orderProgram } from './manual.mjs'
+import { orderOutput, orderProgram } from '../support/manual.mjs'
 
 const directory = mkdtempSync(join(tmpdir(), 'stretto-package-'))
 const run = (command, args, cwd) => execFileSync(command, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })

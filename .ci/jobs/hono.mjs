@@ -1,10 +1,10 @@
 // The program for Hono in docs/develop/embedded-store.md: it compiles without a cast, counts visits and stops.
 import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
-import { blockOf, withFreePort } from './manual.mjs'
-import { useNewerNode } from './newer-node.mjs'
-import { UserDirectory } from './user-directory.mjs'
-import { startWebServer } from './web-server.mjs'
+import { blockOf, withFreePort } from '../support/manual.mjs'
+import { useNewerNode } from '../support/newer-node.mjs'
+import { UserDirectory } from '../support/user-directory.mjs'
+import { startWebServer } from '../support/web-server.mjs'
 
 useNewerNode()
 const user = new UserDirectory('hono@4', '@hono/node-server@2', '@types/node@24')

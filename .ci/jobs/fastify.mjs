@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort, UserDirectory } from './user-directory.mjs'
+import { freePort, UserDirectory } from '../support/user-directory.mjs'
 
 const guide = readFileSync('docs/develop/adapters.md', 'utf8')
 const [, packages, text] = /^## Fastify[\s\S]*?npm install (.*)\n[\s\S]*?```js fastify\.mjs\n([\s\S]*?)```/m.exec(guide)

@@ -7,8 +7,8 @@ import { cpSync, existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { freePort, UserDirectory } from './user-directory.mjs'
-import { textAt } from './web-server.mjs'
+import { freePort, UserDirectory } from '../support/user-directory.mjs'
+import { textAt } from '../support/web-server.mjs'
 
 const executablePath = process.env.CHROMIUM ?? '/usr/bin/chromium'
 if (!existsSync(executablePath)) {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { blockOf, orderOutput, orderProgram } from './manual.mjs'
-import { freePort, UserDirectory } from './user-directory.mjs'
+import { blockOf, orderOutput, orderProgram } from '../support/manual.mjs'
+import { freePort, UserDirectory } from '../support/user-directory.mjs'
 
 const packages = ['bun', 'deno', 'tsx', 'jest', 'jest-environment-jsdom', 'jsdom', 'vitest@3', 'typescript@5.0', '@types/node@20', '@yarnpkg/cli-dist']
 const forTests = ['happy-dom', '@happy-dom/jest-environment', 'ts-jest', '@babel/plugin-transform-modules-commonjs@7', 'sinon']

@@ -1,6 +1,6 @@
 // Runs the tests of ports and networks on the newest Node, because they depend most on its version.
 import { execFileSync } from 'node:child_process'
-import { useNewestNode } from './newer-node.mjs'
+import { useNewestNode } from '../support/newer-node.mjs'
 
 const portTests = [
   'backup/s3-store',

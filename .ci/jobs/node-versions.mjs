@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
-import { orderOutput, orderProgram } from './manual.mjs'
+import { orderOutput, orderProgram } from '../support/manual.mjs'
 
 const versions = ['20.19', '22', '24', '26']
 const program = 'dist/bin/stretto.js'

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { blockOf, withFreePort } from './manual.mjs'
-import { useNewerNode } from './newer-node.mjs'
-import { UserDirectory } from './user-directory.mjs'
-import { startWebServer } from './web-server.mjs'
+import { blockOf, withFreePort } from '../support/manual.mjs'
+import { useNewerNode } from '../support/newer-node.mjs'
+import { UserDirectory } from '../support/user-directory.mjs'
+import { startWebServer } from '../support/web-server.mjs'
 
 useNewerNode()
 const user = new UserDirectory('react', 'react-dom', 'isbot', 'vite', 'react-router@8', ...['dev', 'node', 'serve'].map(name => `@react-router/${name}@8`))

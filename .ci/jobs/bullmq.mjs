@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { UserDirectory } from './user-directory.mjs'
+import { UserDirectory } from '../support/user-directory.mjs'
 
 const [, packages, program] = /npm install (.*)\nnpx tsx (\S+)/.exec(readFileSync('examples/bullmq/README.md', 'utf8'))
 const user = new UserDirectory(...packages.split(' '))

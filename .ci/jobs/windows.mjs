@@ -4,7 +4,7 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort, UserDirectory } from './user-directory.mjs'
+import { freePort, UserDirectory } from '../support/user-directory.mjs'
 
 const user = new UserDirectory()
 const programs = join(user.path, 'windows')

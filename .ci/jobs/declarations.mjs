@@ -5,8 +5,8 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync, symlinkSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
-import { unexportedTypes } from './unexported-types.mjs'
-import { UserDirectory } from './user-directory.mjs'
+import { unexportedTypes } from '../support/unexported-types.mjs'
+import { UserDirectory } from '../support/user-directory.mjs'
 
 const machine = readFileSync('examples/tickets/machine.ts', 'utf8')
 const programs = {

@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { build } from 'esbuild'
-import { blockOf, orderOutput, orderProgram } from './manual.mjs'
-import { UserDirectory } from './user-directory.mjs'
+import { blockOf, orderOutput, orderProgram } from '../support/manual.mjs'
+import { UserDirectory } from '../support/user-directory.mjs'
 
 const user = new UserDirectory()
 // Node would find the packages that npm has installed in a parent directory.

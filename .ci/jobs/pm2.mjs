@@ -1,9 +1,9 @@
 // The configuration for pm2 in docs/develop/embedded-store.md: its workers share a store, and restarts lose no write.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { blockOf } from './manual.mjs'
-import { freePort, UserDirectory } from './user-directory.mjs'
-import { textAt } from './web-server.mjs'
+import { blockOf } from '../support/manual.mjs'
+import { freePort, UserDirectory } from '../support/user-directory.mjs'
+import { textAt } from '../support/web-server.mjs'
 
 const user = new UserDirectory('pm2')
 // With its own directory, this job has its own daemon. The other variables keep pm2 from looking for updates.

@@ -6,7 +6,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { useNewestNode } from './newer-node.mjs'
+import { useNewestNode } from '../support/newer-node.mjs'
 
 const nobody = 65_534
 // As on macOS, the other addresses of 127.0.0.0/8 have a route, but nothing can listen or answer there.

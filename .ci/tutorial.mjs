@@ -1,6 +1,0 @@
-// Follows the tutorial as a reader does: in a new directory that has only the packed package.
-import { resolve } from 'node:path'
-import { UserDirectory } from './user-directory.mjs'
-
-const user = new UserDirectory()
-console.log(user.run(process.execPath, [resolve('.ci/readme.mjs'), resolve('docs/develop/tutorial.md')]))
