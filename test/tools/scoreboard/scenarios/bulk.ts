@@ -43,14 +43,26 @@ export const bulk: Scenarios = {
     const db = await testbed.connect('B')
     new Load(testbed).callers(parts, () => db.range({ prefix: 'empty/' }).toArray())
     return { 'round trips': cost((await testbed.timed(() => range(db))) / farMs) }
+  }),
+  'bulk-range-beside-idle-loops': onStore({ nodes: 'A', roundTripMs: 20 }, async testbed => {
+    await fill(testbed, 100)
+    const measure = async (mbit: number) => {
+      testbed.change({ bytesPerMs: mbit * bytesPerMsOfMbit })
+      const db = await testbed.connect('B')
+      await concurrently(64, () => db.range({ prefix: prefixOf() }).next())
+      const ms = await testbed.timed(() => db.range({ prefix: 'empty/' }).toArray())
+      await db.close()
+      return { [`${mbit} Mbit/s: short range, ms`]: duration(ms) }
+    }
+    return { ...(await measure(20)), ...(await measure(10_000)) }
   })
 }
 
-async function fill(testbed: Testbed): Promise<void> {
+async function fill(testbed: Testbed, count = records): Promise<void> {
   const db = await testbed.connect()
   const text = 'x'.repeat(recordBytes)
   await notesOf(db).ready()
-  await concurrently(records, at => db.put(prefixOf(at % parts) + at, JSON.stringify({ part: at % parts, text })))
+  await concurrently(count, at => db.put(prefixOf(at % parts) + at, JSON.stringify({ part: at % parts, text })))
   await db.close()
 }
 

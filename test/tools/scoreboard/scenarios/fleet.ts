@@ -11,10 +11,7 @@ const ttl = 1_000
 export const fleet: Scenarios = {
   'fleet-of-leases': onStore({}, async testbed => {
     const members = await startFleet(testbed, async db => ({ db, lease: await db.lease({ ttl }) }))
-    const { counters } = testbed.leader.node!
-    const before = counters.blocksCut
-    await testbed.sleep(1_000)
-    const blocks = counters.blocksCut - before
+    const blocks = await countBlocks(testbed)
     const { db, lease } = members[0]!
     const renewals = await new Load(testbed).callers(1, () => db.leases.renew(lease.id)).stop(100)
     const gets = await new Load(testbed).callers(1, () => db.get('key'), 10).stop(400)
@@ -27,6 +24,17 @@ export const fleet: Scenarios = {
       'longest put of a holder, ms': duration(puts.waitMs(1))
     }
   }),
+  // A client renews its longer lease early, together with the one that is due.
+  'fleet-of-mixed-leases': onStore({}, async testbed => {
+    await startFleet(testbed, db => Promise.all([db.lease({ ttl }), db.lease({ ttl: 1.8 * ttl })]))
+    return { 'blocks a second': cost(await countBlocks(testbed)) }
+  }),
+  'fleet-of-touches': onStore({}, async testbed => {
+    const members = await concurrently(8, () => testbed.connect())
+    await concurrently(8, at => members[at]!.put(`session/${at}`, '', { ttl: '30m' }))
+    const touches = await new Load(testbed).arrivals(100, 1_000, at => members[at % 8]!.touch(`session/${at % 8}`))
+    return { 'median touch, ms': duration(touches.waitMs(0.5)) }
+  }),
   'fleet-of-watches': onStore({}, async testbed => {
     await startFleet(testbed, db => db.watch({ key: 'config' }).ready())
     const env = testbed.leader.env!
@@ -36,6 +44,13 @@ export const fleet: Scenarios = {
     await testbed.sleep(1_000)
     return { 'timers of the leader in a second': cost(timers) }
   })
+}
+
+async function countBlocks(testbed: Testbed): Promise<number> {
+  const { counters } = testbed.leader.node!
+  const before = counters.blocksCut
+  await testbed.sleep(1_000)
+  return counters.blocksCut - before
 }
 
 /** The clients begin one after another, within one period of renewal. */
