@@ -30,7 +30,7 @@ function blockWith(page: string, words: string): string {
 /** Writes a program that awaits a collection before it listens and whose jobs never end, and returns its name. */
 export function writeSlowProgram({ directory, page }: { readonly directory: string; readonly page: string }): string {
   const guide = readFileSync(new URL('../../../docs/develop/embedded-store.md', import.meta.url), 'utf8')
-  const start = blockWith(guide, 'store.ready()').replace('store.ready()', 'users.ready()')
+  const start = blockWith(guide, 'STOPPED').replace('store.ready()', 'users.ready()')
   // The recipes name this timeout for a short grace period. The longer one is tested in virtual time.
   const shutdown = blockWith(page, 'worker.stop').replace("'15s'", "'1s'")
   const program = blockWith(page, 'startStore')
