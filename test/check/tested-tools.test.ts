@@ -15,7 +15,7 @@ const knownTools = [
   'Remix, Astro, SolidStart, TanStack, tRPC, Angular, jest, ts-jest, vitest, mocha, jsdom, happy-dom, Sinon'
 ].flatMap(line => line.split(', '))
 
-const rows = [...textOf('docs/operate/requirements.md').matchAll(/^\| ([^|]+) \| [^|]+ \| `([^`]+)` \|$/gm)].map(
+const rows = [...textOf('docs/reference/tested-tools.md').matchAll(/^\| ([^|]+) \| [^|]+ \| `([^`]+)` \|$/gm)].map(
   ([, tools, job]) => ({ tools: tools!.split(', '), job: job! })
 )
 
