@@ -40,6 +40,11 @@ const calls: Readonly<Record<string, Call>> = {
   'lock options': db => db.lock('k', odd(null)),
   transact: db => db.transact(odd(undefined)),
   'transact options': db => db.transact(() => {}, odd(null)),
+  'reads that are a text': db => db.transact(() => {}, { reads: odd('k') }),
+  'reads that are null': db => db.transact(() => {}, { reads: odd(null) }),
+  'a number in reads': db => db.transact(() => {}, { reads: odd(['k', 1]) }),
+  'an empty key in reads': db => db.transact(() => {}, { reads: [''] }),
+  'reads of an update': db => db.update('k', () => 'v', odd({ reads: ['k'] })),
   'many of a transaction': db => db.transact(async tx => void (await tx.getMany(odd('abc')))),
   commit: db => db.txn().commit(odd(null)),
   'a step': db =>
