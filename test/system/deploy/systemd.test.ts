@@ -1,7 +1,7 @@
 // The unit file: systemd accepts it, a node works within its few rights, and a removed member is not started again.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
@@ -24,11 +24,10 @@ t.test('systemd accepts the unit, and counts its exposure as low', { skip }, asy
 
 t.test('a member that was removed, or whose data have vanished, is not started again', async t => {
   const directory = t.testdir({})
-  const [, path] = /^ConditionPathExists=!(.+)$/m.exec(readFileSync(unit, 'utf8'))!
-  const marker = path!.replace('/var/lib/stretto/%i', directory)
-  t.equal(existsSync(marker), false)
+  const [program, ...args] = setting('ExecCondition').map(word => word.replace('/var/lib/stretto/%i', directory))
+  t.equal(spawnSync(program!, args).status, 0)
   markRemoved(directory)
-  t.equal(existsSync(marker), true)
+  t.equal(spawnSync(program!, args).status, 1, 'systemd skips the start, and does not try again')
   t.match(readFileSync(unit, 'utf8'), `\nRestartPreventExitStatus=${exitCode.dataVanished}\n`)
 })
 
