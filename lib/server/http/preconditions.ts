@@ -3,8 +3,8 @@
 // The entity tag of a key is its `modRevision` in quotes. An absent key has the revision 0 and no tag, so `"0"` never
 // matches. The store checks the condition of a write atomically with that write.
 //
-// Unlike in the RFC, `If-Match` accepts a weak tag too. A proxy that compresses a response marks its tag as weak, but
-// the revision in it still names exactly one value.
+// Unlike in the RFC, `If-Match` accepts a weak tag too. A proxy that compresses a response marks its tag as weak, or
+// appends the encoding, as in `"7-gzip"`. The revision in it still names exactly one value.
 import type { IncomingHttpHeaders } from 'node:http'
 import { refuseInput } from '../../base/errors/errors.ts'
 
@@ -43,7 +43,7 @@ function matchedBy(header: 'If-Match' | 'If-None-Match', text: string): Revision
   if (text.replaceAll(listedTag, '') !== '')
     refuseInput(`invalid ${header}: use * or the ETag of the key with its quotes, such as "7"`)
   const tags = [...text.matchAll(listedTag)]
-  const revisions = tags.flatMap(([, tag = '']) => (/^[1-9]\d*$/.test(tag) ? [Number(tag)] : []))
+  const revisions = tags.flatMap(([, tag = '']) => (/^[1-9]\d*(-[a-z]+)*$/.test(tag) ? [Number.parseInt(tag, 10)] : []))
   return { kind: 'only', revisions: revisions.filter(Number.isSafeInteger) }
 }
 
