@@ -108,6 +108,22 @@ async function startWithoutList(seed: number): Promise<void> {
   for (const node of site.nodes) assert.deepEqual(loggedAddresses(node), site.nodes.map(addressOf))
 }
 
+t.test('a node that moves first with the final list says why it is alone', async t => {
+  const { site } = await startProduction(1, 3)
+  const reasonsOf = ({ supervisor }: SimNode) => supervisor!.readiness().reasons
+  const [first, second, third] = site.nodes as [SimNode, SimNode, SimNode]
+  first.crash('killed')
+  const moved = copyOf(site, first)
+  site.start(moved, { cluster: new Map(site.nodes.map(({ id }) => [id, `${id}.staging.test:7001`])) })
+  await site.pass(5_000)
+  t.match(reasonsOf(moved).join('; '), /^no leader is known; --cluster has new addresses .* change only its entry$/)
+
+  await site.serve(moved, { cluster: new Map(site.byList.cluster).set(moved.id, addressOf(moved)) })
+  for (const node of [second, third]) node.crash('killed')
+  await site.pass(5_000)
+  t.strictSame(reasonsOf(moved), ['no leader is known'], 'the list is not the cause now')
+})
+
 for (const seed of freshSeeds(Number(process.env['FC_RUNS'] ?? 8))) {
   t.test(`copies with their own list never contact production: seed ${seed}`, t => t.resolves(startWithList(seed)))
   t.test(`copies without a list send no client to production: seed ${seed}`, t => t.resolves(startWithoutList(seed)))
