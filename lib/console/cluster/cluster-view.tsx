@@ -45,7 +45,7 @@ export function ClusterView({ session, machineKind }: ViewProps) {
               key={state.member.id + state.member.incarnation}
               state={state}
               replaces={members.some(({ member }) => member.id === state.member.id && member.role !== 'waiting')}
-              change={setChange}
+              change={(data.tolerates ?? 0) < 0 ? null : setChange}
               lead={lead}
             />
           ))}
@@ -96,7 +96,8 @@ interface MemberProps {
   readonly state: MemberState
   /** A member has this id: a waiting node takes its place. */
   readonly replaces: boolean
-  readonly change: (change: PlannedChange) => void
+  /** Null without a majority, which every change needs. */
+  readonly change: ((change: PlannedChange) => void) | null
   readonly lead: (id: string) => void
 }
 
@@ -119,41 +120,44 @@ function Member({ state: { member, status, isReachable, level, text }, replaces,
           <li>{formatSize(status.freeBytes)} free</li>
         </ul>
       )}
-      <div class="actions">
-        {role === 'waiting' && (
-          <button type="button" onClick={() => change(replaces ? { replace: id, address } : { add: id, address })}>
-            Admit
-          </button>
-        )}
-        {role === 'voter' && !leader && isReachable !== false && (
-          <button type="button" class="plain" onClick={() => lead(id)}>
-            Make leader
-          </button>
-        )}
-        {role === 'learner' && (
-          <button type="button" class="plain" onClick={() => change({ promote: id })}>
-            Make voter
-          </button>
-        )}
-        {role !== 'waiting' && (
-          <button type="button" class="plain" onClick={() => change({ remove: id })}>
-            Remove
-          </button>
-        )}
-      </div>
+      {change !== null && (
+        <div class="actions">
+          {role === 'waiting' && (
+            <button type="button" onClick={() => change(replaces ? { replace: id, address } : { add: id, address })}>
+              Admit
+            </button>
+          )}
+          {role === 'voter' && !leader && isReachable !== false && (
+            <button type="button" class="plain" onClick={() => lead(id)}>
+              Make leader
+            </button>
+          )}
+          {role === 'learner' && (
+            <button type="button" class="plain" onClick={() => change({ promote: id })}>
+              Make voter
+            </button>
+          )}
+          {role !== 'waiting' && (
+            <button type="button" class="plain" onClick={() => change({ remove: id })}>
+              Remove
+            </button>
+          )}
+        </div>
+      )}
     </article>
   )
 }
 
 function AddNode({ address, machineKind }: Pick<ViewProps, 'machineKind'> & { readonly address: string }) {
-  const command = machineKind === 'defined' ? 'stretto start --machine FILE' : 'stretto start'
-  const call = machineKind === 'key-value' ? 'startStore({' : 'startNode({ ...options,'
+  const command = `stretto start${machineKind === 'defined' ? ' --machine FILE' : ''} --id NAME --listen HOST:PORT`
+  const call = `${machineKind === 'key-value' ? 'startStore({' : 'startNode({ ...options,'} id: 'NAME'`
+  const secret = 'stretto-data/peer-secret'
   return (
     <section class="card">
       <h2>Add a node</h2>
-      <p class="quiet">Start it with an empty data directory. It appears above when it waits for admission.</p>
-      {machineKind !== 'deterministic' && <pre>{`${command} --id NAME --listen HOST:PORT --join ${address}`}</pre>}
-      <pre>{`await ${call} id: 'NAME', listen: 'HOST:PORT', dataDir: 'data/NAME', join: ['${address}'] })`}</pre>
+      <p class="quiet">Start it with an empty data directory. Adapt the peer secret and TLS to your cluster.</p>
+      {machineKind !== 'deterministic' && <pre>{`${command} --join ${address} --peer-secret-file ${secret}`}</pre>}
+      <pre>{`await ${call}, listen: 'HOST:PORT', dataDir: 'data/NAME',\n  join: ['${address}'], peerSecretFile: '${secret}' })`}</pre>
     </section>
   )
 }
