@@ -75,9 +75,10 @@ export function changeText({ action, id }: ParsedChange, all: readonly MemberSta
 /** How an operator admits a node that asks to join. */
 export function waitingText({ id, address }: MemberStatus, members: readonly MemberStatus[]): string {
   const waits = `${id} at ${address} is waiting`
+  const admit = 'if the cluster has a peer secret, start it with --peer-secret-file; otherwise admit it with'
   return members.some(member => member.id === id)
-    ? `${waits} with a new data directory: admit it with 'stretto members replace ${id}'`
-    : `${waits}, and has not proven that it belongs to the cluster: admit it with 'stretto members add ${id} ${address}'`
+    ? `${waits} with a new data directory: ${admit} 'stretto members replace ${id}'`
+    : `${waits}, and has not proven that it belongs to the cluster: ${admit} 'stretto members add ${id} ${address}'`
 }
 
 /** Nodes that wait for admission are not members: they are printed on stderr. */

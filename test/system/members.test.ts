@@ -97,3 +97,15 @@ t.test('members can be changed under load', async t => {
   t.same(load.errors, [], 'no call of the client has failed')
   t.match(await load.audit(db), { lost: 0, miscounted: [] })
 })
+
+t.test('a node without the peer secret is told to get it, and cannot be added', async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`
+  const ownFlags = ['--id', 'n2', '--listen', address, '--data-dir', join(cluster.directory, 'n2'), '--ballast', '0']
+  const node = new InProcessNode([...ownFlags, '--join', cluster.address('n1')])
+  t.teardown(() => node.stop())
+  await node.line(({ msg }) => msg.includes('--peer-secret-file'))
+  const added = await runCommand(['members', 'add', 'n2', address, '--endpoints', cluster.address('n1')])
+  t.not(added.code, 0)
+  t.match(added.err, /n2 lacks the peer secret of the cluster: start it with --peer-secret-file/)
+})

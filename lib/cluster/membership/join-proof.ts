@@ -1,5 +1,5 @@
 // Checks whether a node that asks to join has proven that it belongs to the cluster, by the peer secret or by a
-// certificate. Such a node is admitted immediately; any other waits until an operator adds it.
+// certificate. Such a node is admitted immediately; any other waits until an operator adds it, if it can connect.
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { StrettoError } from '../../base/errors/errors.ts'
@@ -60,6 +60,14 @@ export function isProvenJoin(
     const expected = macOf(secret, clusterId, proof.clusterTime, request)
     return proof.mac.length === expected.length && timingSafeEqual(proof.mac, expected)
   })
+}
+
+/** Says why nobody may admit a node: links need a secret that it lacks. Neither a certificate nor the time matters. */
+export function joinRefusal(options: JoinOptions, clusterId: string, request: JoinRequest, proof: JoinProof | null) {
+  const needsSecret = options.peerSecret !== null && options.oldPeerSecret?.length !== 0
+  const evidence = { clusterId, clusterTime: proof?.clusterTime ?? 0, certifiedNode: null }
+  if (!needsSecret || isProvenJoin(options, evidence, request, proof)) return null
+  return `${request.id} lacks the peer secret of the cluster: start it with --peer-secret-file, or peerSecret in code`
 }
 
 /**

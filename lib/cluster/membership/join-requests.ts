@@ -1,13 +1,13 @@
 // Join requests that the leader has received. Kept in memory only.
 import type { Env } from '../../base/env.ts'
-import type { JoinRequest } from '../../protocol/admin.ts'
 import type { MemberKey, Membership, NodeId } from '../../raft/types.ts'
+import type { WaitingNode } from './target-membership.ts'
 
 /** A request expires after this time. A node that still waits repeats it several times before then. */
 const freshMs = 5_000
 const joinRequestsMax = 256
 
-interface ReceivedJoinRequest extends JoinRequest {
+interface ReceivedJoinRequest extends WaitingNode {
   readonly at: number
 }
 
@@ -24,9 +24,9 @@ export class JoinRequests {
     this.#env = env
   }
 
-  add({ id, incarnation, address, learner }: JoinRequest): void {
+  add({ id, incarnation, address, learner, refusal = null }: WaitingNode): void {
     this.#requests.delete(id)
-    this.#requests.set(id, { id, incarnation, address, learner, at: this.#env.now() })
+    this.#requests.set(id, { id, incarnation, address, learner, refusal, at: this.#env.now() })
     for (const oldest of this.#requests.keys()) {
       if (this.#requests.size <= joinRequestsMax) break
       this.#requests.delete(oldest)
@@ -34,12 +34,12 @@ export class JoinRequests {
   }
 
   /** The latest join request for this id; null if the node does not repeat it any more. */
-  of(id: NodeId): JoinRequest | null {
+  of(id: NodeId): WaitingNode | null {
     const latest = this.#requests.get(id)
     return latest === undefined || this.#env.now() - latest.at > freshMs ? null : latest
   }
 
-  get all(): (JoinRequest & { readonly ageMs: number })[] {
+  get all(): (WaitingNode & { readonly ageMs: number })[] {
     const now = this.#env.now()
     return [...this.#requests.values()]
       .map(({ at, ...request }) => ({ ...request, ageMs: now - at }))

@@ -3,6 +3,7 @@ import { t } from 'tap'
 import {
   isOpen,
   isProvenJoin,
+  joinRefusal,
   needsProofOfMoves,
   proveJoin,
   refuseOpenCluster
@@ -72,4 +73,23 @@ t.test('a change of address needs a proof once all members have a secret', t => 
   t.notOk(needsProofOfMoves({ ...withSecret, oldPeerSecret: new Uint8Array(0) }), 'some have no secret yet')
   t.notOk(needsProofOfMoves(far), 'an open cluster has nothing to prove with')
   t.end()
+})
+
+t.test('a node is refused only if links need a secret that it lacks', async t => {
+  const none = new Uint8Array(0)
+  const cases: [ofCluster: Uint8Array | null, old: Uint8Array | null, ofNode: Uint8Array | null, refused: boolean][] = [
+    [null, null, null, false],
+    [secret, null, secret, false],
+    [secret, null, null, true],
+    [secret, null, other, true],
+    [secret, none, null, false],
+    [secret, other, other, false],
+    [secret, other, null, true]
+  ]
+  for (const [peerSecret, oldPeerSecret, ofNode, isRefused] of cases) {
+    const proof = proveJoin(ofNode, clusterId, 100_000, request)
+    const refusal = joinRefusal({ ...far, peerSecret, oldPeerSecret }, clusterId, request, proof)
+    if (isRefused) t.match(refusal, /^n4 lacks the peer secret .* --peer-secret-file/)
+    else t.equal(refusal, null)
+  }
 })
