@@ -3,7 +3,7 @@ import { t } from 'tap'
 import { Random } from '../../lib/base/random.ts'
 import { runSeed } from '../helpers/seeds.ts'
 import { cellOf, runCell } from '../helpers/sim/lasting/cell.ts'
-import { cells, testCell } from '../helpers/sim/lasting/matrix.ts'
+import { cells, testCell, withOpenLoop } from '../helpers/sim/lasting/matrix.ts'
 
 const sampleSize = 20
 
@@ -32,5 +32,13 @@ t.test('calls pause for at most 9 s if the leader dies while all syncs take a se
     const { pauseMs, newTerms } = await runCell(cellOf(3, ['slow1000', 'all'], ['down', [0], 4]), seed)
     t.ok(pauseMs <= 9_000, `seed ${seed}: calls pause for ${Math.round(pauseMs)} ms`)
     t.equal(newTerms, 1)
+  }
+})
+
+t.test('writes that keep arriving pause for at most 15 s if the election needs a voter with syncs of 2 s', async t => {
+  const cell = withOpenLoop(cellOf(3, ['slow2000', [1]], ['down', [0], 4]))
+  for (const seed of [1, 2, 3]) {
+    const { pauseMs } = await runCell(cell, seed)
+    t.ok(pauseMs <= 15_000, `seed ${seed}: calls pause for ${Math.round(pauseMs)} ms`)
   }
 })

@@ -356,6 +356,53 @@ void t.test('a refused write that times out is not applied, unless an attempt is
   }
 })
 
+void t.test('a refused write that times out is cancelled, unless the floor can pass it at once', async t => {
+  const rig = new ClientHarness(1)
+  const db = await rig.readyClient()
+  const leader = rig.node('n1')
+  leader.intercept = (frame, link) => {
+    if (frame[4] === command && serialOf(frame) !== 2) link.refuse(frame, { code: 'UNAVAILABLE', retryAfterMs: 100 })
+    return frame[4] === command || frame[4] === resolve
+  }
+  // The outcome of the second write stays unknown, so the floor can pass only the first.
+  for (const fate of ['not-applied', 'unknown', 'not-applied'])
+    t.match(await rig.rejection(db.put('k', 'v', { timeout: 150 })), { code: 'TIMED_OUT', fate })
+  rig.time.run(10)
+  t.same(leader.kinds(resolve).map(serialOf), [2, 3])
+  await rig.settled(db.close())
+})
+
+void t.test('a write that a full disk refuses adds no resolve record to the log', async t => {
+  const rig = new ClientHarness(1)
+  const db = await rig.readyClient()
+  const leader = rig.node('n1')
+  leader.intercept = (frame, link) => {
+    if (frame[4] === command && serialOf(frame) === 2) link.refuse(frame, { code: 'NO_SPACE' })
+    return frame[4] === command || frame[4] === resolve
+  }
+  t.match(await rig.rejection(db.put('k', 'holds the floor', { timeout: 150 })), { fate: 'unknown' })
+  t.match(await rig.rejection(db.put('k', 'v')), { code: 'NO_SPACE', fate: 'not-applied' })
+  rig.time.run(10)
+  t.same(leader.kinds(resolve).map(serialOf), [1])
+  await rig.settled(db.close())
+})
+
+void t.test('an abandoned write is resolved ahead of the next write of the same tick', async t => {
+  const rig = new ClientHarness(1)
+  const db = await rig.readyClient()
+  const leader = rig.node('n1')
+  leader.intercept = frame => frame[4] === command && serialOf(frame) === 1
+  const interruption = new AbortController()
+  const abandoned = db.put('k', 'lost', { signal: interruption.signal })
+  rig.time.run(10)
+  interruption.abort()
+  await rig.settled(Promise.allSettled([abandoned, db.put('k', 'next')]))
+  const kinds = leader.frames.map(frame => frame[4]).filter(kind => kind === command || kind === resolve)
+  t.same(kinds, [command, resolve, command], 'it finds no gap, so it is sent only once')
+  t.equal(rig.cluster.store.text('k'), 'next')
+  await rig.settled(db.close())
+})
+
 void t.test('a refused command fails alone after an attempt with an unknown fate, and keeps that fate', async t => {
   const rig = new ClientHarness()
   const db = await rig.readyClient()

@@ -13,6 +13,8 @@ export interface Cell {
   readonly voters: number
   readonly faults: readonly Fault[]
   readonly writeOptions?: { readonly timeout: number }
+  /** Writes arrive at this rate, whatever becomes of the earlier ones. Otherwise two callers await their answers. */
+  readonly writesPerSecond?: number
 }
 
 export interface Outcome {
@@ -78,10 +80,11 @@ export async function runCell(cell: Cell, seed: number): Promise<Outcome> {
 async function measure(testbed: Testbed, cell: Cell): Promise<Outcome> {
   const { cluster, leader, term } = testbed
   const [writer, reader] = await Promise.all([testbed.connect(), testbed.connect()])
-  const loads = [
-    new Load(testbed).callers(2, () => writer.put('key', 'value', cell.writeOptions), 300),
-    new Load(testbed).callers(1, () => reader.get('key'), 250)
-  ]
+  const writes = new Load(testbed)
+  const put = (): Promise<unknown> => writer.put('key', 'value', cell.writeOptions)
+  if (cell.writesPerSecond === undefined) writes.callers(2, put, 300)
+  else void writes.arrivals(cell.writesPerSecond, durationMs(cell) + 60_000, put)
+  const loads = [writes, new Load(testbed).callers(1, () => reader.get('key'), 250)]
   await testbed.sleep(700)
 
   const endAt = testbed.now + durationMs(cell)

@@ -19,7 +19,12 @@ function withLongTimeout(cell: Cell): Cell {
   return { ...cell, name: `${cell.name} long-timeout`, writeOptions: { timeout: 60_000 } }
 }
 
-export const cells: readonly Cell[] = [
+/** Writes keep arriving during a pause, so many of them time out together, and later ones queue behind those. */
+export function withOpenLoop(cell: Cell): Cell {
+  return { ...cell, name: `${cell.name} open-loop`, writesPerSecond: 10 }
+}
+
+const closedLoopCells: readonly Cell[] = [
   // Each impairment occurs alone.
   ...each([...tolerable, ...fatal], name => [
     cellOf(3, [name, leader]),
@@ -66,10 +71,14 @@ export const cells: readonly Cell[] = [
   cellOf(5, ['slow3000', followers], ['down', leader, 4])
 ]
 
+export const cells: readonly Cell[] = [...closedLoopCells, ...closedLoopCells.map(withOpenLoop)]
+
 /** The cells that can exceed the bound, and the pause that each may have instead. `guarantees.md` names them. */
 const exceptions: Readonly<Record<string, number>> = {
   // The first stall comes before the followers know that their disks are slow, so they begin an election.
   'n3 slow1500:all blocked:0': 22_000,
+  'n3 slow1500:all blocked:0 open-loop': 22_000,
+  'n3 slow1500:12 blocked:0 open-loop': 16_500,
   // The leader hands over to the voter whose links fail next, and the election after that needs the slow disk.
   'n3 slow1500:0 flapping:1': 16_500
 }
