@@ -1,11 +1,14 @@
 // Long work is done in several turns, between which the node answers requests.
 import { t } from 'tap'
 import { type Command } from '../../../lib/protocol/kv/commands.ts'
+import { type MsgpackValue, pack, unpack } from '../../../lib/protocol/msgpack.ts'
 import { sweepRows } from '../../../lib/state/kv/table/row-sweep.ts'
+import { StateTable } from '../../../lib/state/kv/table/state-table.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
 import { SimDiskHarness } from '../../helpers/log/sim-disk-harness.ts'
 import { HistoryHarness } from '../../helpers/machine/kv-history-model.ts'
-import { bytes, del, increment, put } from './harness.ts'
+import { packReadRequest } from '../../helpers/machine/pack-read-request.ts'
+import { bytes, del, increment, plain, put } from './harness.ts'
 
 /** Turns that the work takes when a millisecond passes at each look at the clock, or `msPerLook`. */
 function turnsOf(story: HistoryHarness, work: () => void, msPerLook = 1): number {
@@ -81,6 +84,33 @@ void t.test('a count takes several turns to pass large values', t => {
   }
   const [few, many] = [turnsFor(1), turnsFor(1_000_000)]
   t.ok(many >= few + 4, `${many} turns, ${few} for small values`)
+  t.end()
+})
+
+void t.test('a get of many keys reads each from disk once, and sees the writes that are flushed meanwhile', t => {
+  const story = new HistoryHarness()
+  const keys = Array.from({ length: 10_000 }, (_, at) => `k${at}`)
+  story.apply(keys.slice(1).map(key => put(key, 'old')))
+  story.flush()
+  const diskReads = t.capture(StateTable.prototype, 'read', Reflect.get(StateTable.prototype, 'read'))
+  const question = pack(keys.map(key => packReadRequest({ op: 'get', key: bytes(key), atRevision: 0 })))
+  const answers: Uint8Array[] = []
+  // Each turn takes a millisecond, so that the disk makes progress beside the query.
+  Object.assign(story.env, { defer: (turn: () => void) => void story.env.after(1, turn) })
+  story.msPerLook = 1
+  story.machine.query(question, (_error, answer) => answers.push(answer))
+  story.harness.time.until(() => diskReads.calls.length > 10)
+  for (const commands of [[put('k0', 'new'), put('k1', 'first'), del('k2')], [put('k1', 'second')]]) {
+    story.apply([...commands, put('k3', 'flushed')])
+    story.flush()
+  }
+  story.apply([put('k3', 'unflushed')])
+  t.equal(answers.length, 0, 'the query has outlasted both flushes')
+  story.harness.time.until(() => answers.length > 0)
+  const [, ...entries] = unpack(answers[0]!) as MsgpackValue[]
+  const values = entries.slice(0, 5).map(entry => plain(entry)?.value)
+  t.strictSame(values, ['new', 'second', undefined, 'unflushed', 'old'])
+  t.ok(diskReads.calls.length < keys.length + 10, `${diskReads.calls.length} reads`)
   t.end()
 })
 
