@@ -50,7 +50,7 @@ The types are text, number, boolean, date, utc (a date without a zone that is in
 With a question mark, as in bio:text?, an empty cell leaves the field out. Without --types, the command suggests them.
 It reports each kind of change that it makes to cells, such as a time that loses its microseconds.
 
-Without --into, each line has "key" and "value", or "keyBase64" and "valueBase64"; other fields are ignored.
+Without --into, each line has "key" and "value", or "keyBase64" and "valueBase64"; other fields are ignored with a warning.
 A "value" that is an object or an array is stored as JSON.
 With "ttl": "30s", the key is deleted after this time. Keys that have only a "leaseId", such as locks, are left out.
 A job of a queue is imported whole, unless it exists or this cluster has completed it.

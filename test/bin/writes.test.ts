@@ -105,6 +105,28 @@ t.test('an import refuses unpaired surrogates: different keys would become equal
   t.match(refused, { code: 2, out: '', err: /line 1 is not a key with its value: .*unpaired surrogate/ })
 })
 
+t.test('an import names each field that it ignores once', async t => {
+  const lines = [
+    { key: 'ignored/a', value: '1', base64: true, ttl: '1m' },
+    { key: 'ignored/b', value: '2', base64: true, version: 2 },
+    { key: 'ignored/c', value: 'Mw==', flags: 0 },
+    { key: 'ignored/d', value: 'NA==', flags: 7 }
+  ]
+  const input = lines.map(line => JSON.stringify(line)).join('\n')
+  const { code, err } = await runCommand(['import', ...end], { input })
+  t.equal(code, 0)
+  t.strictSame(err.match(/'\w+' is ignored, first in line \d/g), [
+    "'base64' is ignored, first in line 1",
+    "'version' is ignored, first in line 2",
+    "'flags' is ignored, first in line 4"
+  ])
+  const { out } = await runCommand(['get', 'ignored/b', '-o', 'json', '--consistency', 'stale', ...end])
+  t.equal((await runCommand(['import', ...end], { input: out })).err, '', 'the output of `get`')
+  const many = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`field${at}`, at]))
+  const flood = await runCommand(['import', '--dry-run'], { input: JSON.stringify({ ...lines[2], ...many }) })
+  t.equal(flood.err.match(/is ignored/g)?.length, 20)
+})
+
 t.test('a value or command that looks like an option of the program does not print the version', async t => {
   const dashes = /^stretto: unknown option '-v(erbose)?': write '--' before a key or value that begins with a dash\n$/
   t.match(await runCommand(['put', ...end, 'k', '-verbose']), { code: 2, out: '', err: dashes })

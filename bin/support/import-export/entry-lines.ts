@@ -1,5 +1,6 @@
 // Reads keys and values from JSON lines, as `stretto export` and `stretto get -o json` print them.
 import { addAbortSignal, type Readable } from 'node:stream'
+import { quote } from '../../../lib/base/errors/message-text.ts'
 import { errorText, UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { parseJson } from '../../../lib/base/text/json.ts'
 import { encodeText } from '../../../lib/client/values/encoding.ts'
@@ -8,6 +9,13 @@ import { type ImportedEntry, importBatchBytesMax, importBatchEntriesMax } from '
 import { readJsonLines } from '../../../lib/import/json-lines.ts'
 import { ttlOf } from '../input/txn-json.ts'
 import { bytesOfBase64 } from '../options/key-options.ts'
+import { printWarning } from '../output/print.ts'
+
+const usedFields = new Set(['key', 'keyBase64', 'value', 'valueBase64', 'ttl', 'lease', 'leaseId'])
+/** `stretto get -o json` adds these. They describe the source, and nobody expects an import to keep them. */
+const sourceFields = new Set(['createRevision', 'modRevision', 'version', 'leaseIdText', 'revision', 'servedBy', 'age'])
+/** A file whose lines all have other names must not flood the terminal. */
+const ignoredFieldsMax = 20
 
 /** Ends early when `interrupted` is aborted. If a line is faulty, what comes before it is a batch of its own. */
 export async function* readEntryLines(
@@ -20,11 +28,12 @@ export async function* readEntryLines(
   let bytes = 0
   let line = 0
   let failure: unknown = null
+  const ignored = new Set<string>()
   try {
     for await (const text of readJsonLines(addAbortSignal(interrupted, input), name)) {
       line++
       if (line < fromLine || text.trim() === '') continue
-      batch.push(readEntry(text, line))
+      batch.push(readEntry(text, line, ignored))
       bytes += text.length
       if (batch.length < importBatchEntriesMax && bytes < importBatchBytesMax) continue
       yield batch
@@ -38,8 +47,8 @@ export async function* readEntryLines(
   if (failure !== null) throw failure
 }
 
-/** @throws UsageError */
-function readEntry(text: string, line: number): ImportedEntry {
+/** @param ignored - The ignored fields that have been reported so far. @throws UsageError */
+function readEntry(text: string, line: number, ignored: Set<string>): ImportedEntry {
   try {
     const fields = parseJson(text) as Readonly<Record<string, unknown>> | null
     // Its keys and values are base64 under the names of plain text.
@@ -57,7 +66,9 @@ function readEntry(text: string, line: number): ImportedEntry {
     }
     const ttl = fields?.['ttl'] === undefined ? undefined : ttlOf(fields['ttl'])
     const lease = fields?.['leaseId'] ?? fields?.['lease'] ?? 0
-    return { line, key: read('key'), value: read('value'), ttl, isLeased: ttl === undefined && Number(lease) !== 0 }
+    const [key, value] = [read('key'), read('value')]
+    warnOfIgnoredFields(fields!, line, ignored)
+    return { line, key, value, ttl, isLeased: ttl === undefined && Number(lease) !== 0 }
   } catch (error) {
     // This is how jq prints objects.
     if (/^\s*\{\s*$/.test(text))
@@ -66,6 +77,17 @@ function readEntry(text: string, line: number): ImportedEntry {
       ? ''
       : '; for CSV or plain rows, add --into PREFIX and --key COLUMN'
     throw new UsageError(`line ${line} is not a key with its value: ${errorText(error)}${advice}`)
+  }
+}
+
+function warnOfIgnoredFields(fields: Readonly<Record<string, unknown>>, line: number, ignored: Set<string>): void {
+  for (const name in fields) {
+    if (usedFields.has(name) || ignored.has(name) || (sourceFields.has(name) && 'modRevision' in fields)) continue
+    // Consul writes `flags` in every line, and 0 means that a key has none.
+    if (name === 'flags' && fields[name] === 0) continue
+    if (ignored.size === ignoredFieldsMax) return
+    ignored.add(name)
+    printWarning(`the field ${quote(name)} is ignored, first in line ${line}: --help lists the fields of an import`)
   }
 }
 
