@@ -71,14 +71,14 @@ export class RaftSafetyChecker {
     }
     if (role === 'leader') {
       const block = member.blocks.find(block => lastIndexOf(block) === commit)
-      check(block?.term === term, `${member.key}: a leader commits by records of its own term`)
+      check(block?.term === term, `commit rule: ${member.key} commits index ${commit}, which is of an earlier term`)
       for (const voters of [membership.voters, membership.outgoing]) {
         if (voters === null) continue
         const holders = voters.filter(key => {
           const { blocks, logIntact } = cluster.members.get(key)!.disk
           return logIntact && blocks.some(held => lastIndexOf(held) === commit && held.chain === block?.chain)
         })
-        check(2 * holders.length > voters.length, `${member.key}: ${commit} is committed in intact logs of a quorum`)
+        check(2 * holders.length > voters.length, `commit rule: ${member.key} commits index ${commit} without a quorum`)
       }
     }
     this.commit = Math.max(this.commit, commit)
@@ -97,7 +97,7 @@ export class RaftSafetyChecker {
     for (const [index, committed] of this.committedAt) {
       // A late vote may still elect a leader of an earlier term. It commits nothing.
       const held = term <= committed.since || index <= base || chains.get(index) === committed.chain
-      check(held, `leader completeness: ${member.key} leads term ${term} without ${index}`)
+      check(held, `leader completeness: ${member.key} leads term ${term} without the committed index ${index}`)
     }
     check(cluster.members.get(member.key) === member, 'a member of this cluster')
   }
@@ -116,7 +116,10 @@ export class RaftSafetyChecker {
     if (message.kind !== 'vote-reply' || message.pre || !message.granted) return
     check(disk.hard.term === term && disk.hard.vote === to, `${from}: grants a vote that is not on its disk`)
     const name = `${from}@${term}`
-    check(this.#votes.get(name) === undefined || this.#votes.get(name) === to, `${from}: votes twice in ${term}`)
+    check(
+      this.#votes.get(name) === undefined || this.#votes.get(name) === to,
+      `election safety: ${from} votes twice in term ${term}`
+    )
     this.#votes.set(name, to)
   }
 
@@ -128,7 +131,7 @@ export class RaftSafetyChecker {
   readGranted(ticket: number, index: Index): void {
     const asked = this.#asked.get(ticket)
     if (asked === undefined) return
-    check(index >= asked, `a read asked at ${asked} is served at ${index}`)
+    check(index >= asked, `stale read: index ${asked} was already committed, but the read is served at index ${index}`)
     this.#asked.delete(ticket)
     this.reads++
   }
@@ -162,5 +165,6 @@ export class RaftSafetyChecker {
 }
 
 function check(holds: boolean, text: string): void {
-  if (!holds) throw new Error(text)
+  // The incarnation in a member's key never changes here, so it would only clutter the message.
+  if (!holds) throw new Error(text.replaceAll(/\.\d{16}/g, ''))
 }
