@@ -100,7 +100,7 @@ export class Owner {
     try {
       await call()
     } catch (error) {
-      if (error !== this.signal.reason && !this.#world.explains(error)) throw error
+      if (error !== this.signal.reason && !this.#world.explains(error, this.#kind)) throw error
     }
   }
 }

@@ -20,13 +20,17 @@ export const plainLeaseTtl = 2 * ttl
 const freedMsMax = 20_000
 const settledMsMax = 60_000
 const timeout = 2_000
+/** The client notices a deadline this much later at most. */
+const latenessMsMax = 50
+/** A range reads this far ahead of its loop. */
+const rangeAheadBytes = 1_310_720
 
 /** The errors that each fault can cause. */
 const codesOf = {
   // Flow control refuses a queued call as OVERLOADED if the first answers after an outage took longer than it has left.
   outage: ['TIMED_OUT', 'OVERLOADED', 'UNAVAILABLE'],
   reset: [],
-  compaction: ['COMPACTED', 'UNAVAILABLE'],
+  compaction: ['COMPACTED'],
   close: ['STOPPED', 'LOCK_LOST']
 } as const
 type Fault = keyof typeof codesOf
@@ -40,9 +44,18 @@ export const arbitrarySetting = fc.noBias(
       fc.record({ count: fc.integer({ min: 1_001, max: 1_100 }), bytes: fc.nat(400) }),
       fc.record({ count: fc.integer({ min: 25, max: 30 }), bytes: fc.constant(60_000) })
     ),
+    // A node serves 64 ranges of a client at a time.
+    crowd: fc.option(
+      fc.record({
+        kind: fc.constantFrom('range', 'range', 'range', 'index range', 'watch', 'live query'),
+        size: fc.integer({ min: 65, max: 90 })
+      }),
+      { freq: 2 }
+    ),
     // Owners cause them in this order, from inside their loops and listeners.
     faults: fc.array(fc.constantFrom<Fault>('outage', 'outage', 'reset', 'compaction', 'close'), { maxLength: 3 }),
-    outageMs: fc.nat(4 * timeout)
+    outageMs: fc.nat(4 * timeout),
+    hasSurvivor: fc.boolean()
   })
 )
 type Setting = typeof arbitrarySetting extends fc.Arbitrary<infer T> ? T : never
@@ -118,8 +131,17 @@ export class World {
   }
 
   /** Whether one of the faults so far can have caused this error. */
-  explains(error: unknown): boolean {
-    return error instanceof StrettoError && this.#faults.some(fault => codesOf[fault].some(code => code === error.code))
+  explains(error: unknown, kind?: string): boolean {
+    if (!(error instanceof StrettoError)) return false
+    if (error.code === 'UNAVAILABLE' && this.#faults.includes('compaction') && this.#needsHistory(kind)) return true
+    return this.#faults.some(fault => codesOf[fault].some(code => code === error.code))
+  }
+
+  /** The cases in which the manual says that a loop continues from the history. */
+  #needsHistory(kind: string | undefined): boolean {
+    const { crowd, size } = this.#setting
+    const isParked = crowd?.kind === 'range' && size.count * size.bytes > rangeAheadBytes
+    return kind === 'index range' || (kind === 'range' && (isParked || this.#faults.includes('reset')))
   }
 
   async causeFault(): Promise<void> {
@@ -144,10 +166,42 @@ export class World {
 
   /** An embedded node lives as long as its client, so it only loses its peers. */
   async #outage(): Promise<void> {
-    const nodes = this.#sim.cluster.nodes.slice(Number(this.#isEmbedded)).filter(node => node.processRun !== null)
+    const { outageMs, hasSurvivor } = this.#setting
+    const survivors = Number(this.#isEmbedded || hasSurvivor)
+    const nodes = this.#sim.cluster.nodes.slice(survivors).filter(node => node.processRun !== null)
     for (const node of nodes) node.crash('killed')
-    await this.sleep(this.#setting.outageMs)
+    this.track('calls without a quorum', this.#checkTimeouts(outageMs / 4))
+    this.track('a stale poll', this.#pollUntil(this.#sim.now + outageMs))
+    await this.sleep(outageMs)
     for (const node of nodes) node.start()
+  }
+
+  async #checkTimeouts(ms: number): Promise<void> {
+    const { db } = this
+    const options = { timeout: Math.ceil(ms) + 1 }
+    const calls: readonly (() => Promise<unknown>)[] = [
+      () => db.get('key', options),
+      () => db.count({ prefix, ...options }),
+      () => db.page({ prefix, limit: 2, ...options }),
+      () => db.range({ prefix, ...options }).toArray(),
+      () => db.transact(tx => tx.range({ prefix }), options)
+    ]
+    const calledAt = this.#sim.now
+    const check = async (at: number): Promise<void> => {
+      const call = calls[at % calls.length]!
+      await call().catch(error => assert.ok(this.explains(error), error))
+      const lateMs = this.#sim.now - calledAt - options.timeout
+      assert.ok(lateMs <= latenessMsMax, `${call} has ended ${lateMs} ms after its timeout`)
+    }
+    await Promise.all(upTo(16 * calls.length).map(check))
+  }
+
+  async #pollUntil(time: number): Promise<void> {
+    while (this.#sim.now < time) {
+      const entries = this.db.range({ prefix, consistency: 'stale' }).toArray()
+      await entries.catch(error => assert.ok(this.explains(error), error))
+      await this.sleep(timeout / 10)
+    }
   }
 
   async checkAllSettled(): Promise<void> {
