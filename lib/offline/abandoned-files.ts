@@ -13,11 +13,21 @@ export function isAbandoned(name: string, start: string): boolean {
 
 /** @param start - The path up to the process id. What cannot be removed stays. */
 export async function removeAbandoned(start: string): Promise<void> {
-  const directory = dirname(start)
-  const names = await readdir(directory).catch(() => [])
-  for (const name of names.filter(name => isAbandoned(name, basename(start)))) {
+  await removeEntries(dirname(start), name => isAbandoned(name, basename(start)))
+}
+
+/** Removes only the content of the abandoned directories, and returns their paths. */
+export async function emptyAbandoned(start: string): Promise<string[]> {
+  const entries = await readdir(dirname(start), { withFileTypes: true }).catch(() => [])
+  const abandoned = entries.filter(entry => entry.isDirectory() && isAbandoned(entry.name, basename(start)))
+  const paths = abandoned.map(({ name }) => join(dirname(start), name))
+  for (const path of paths) await removeEntries(path, () => true)
+  return paths
+}
+
+async function removeEntries(directory: string, isRemoved: (name: string) => boolean): Promise<void> {
+  for (const name of (await readdir(directory).catch(() => [])).filter(isRemoved))
     await rm(join(directory, name), { recursive: true, force: true }).catch(() => {})
-  }
 }
 
 /** Signal 0 only tests whether the process exists; that of another user refuses it. */
