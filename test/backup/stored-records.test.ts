@@ -1,5 +1,7 @@
 // The records of a continuous backup come back as they were stored, with each combination of optional fields.
 import { t } from 'tap'
+import { readWait, waitMark } from '../../lib/backup/lease/directory-marks.ts'
+import type { PendingSilence } from '../../lib/backup/lease/owner-watch.ts'
 import {
   type BackupHead,
   claimGeneration,
@@ -14,6 +16,7 @@ import {
 } from '../../lib/backup/objects/lineage.ts'
 import type { ObjectStore } from '../../lib/backup/stores/object-store.ts'
 import { markOf } from '../../lib/base/machine-mark.ts'
+import type { Directory } from '../../lib/storage/log/directory.ts'
 import { combinations, offAndOn, testRoundTrips } from '../helpers/round-trips.ts'
 
 const cluster = 'c1'.repeat(16)
@@ -63,6 +66,12 @@ testRoundTrips(t, 'a head', heads, async each => {
   // The kind of the machine is that of the generation, and is stored as the number of the format.
   await writeBackupHead(store, generation, { ...each, isDefinedMachine: undefined })
   return { ...(await readBackupHead(store, generation)), format: undefined }
+})
+
+const waits = combinations<PendingSilence>({ checksum: [0, 0xffff_ffff], leftMs: [0, 60_000] })
+testRoundTrips(t, 'the mark of a wait after a move', waits, each => {
+  const directory: Pick<Directory, 'list'> = { list: done => done(null, ['log', waitMark(cluster, each, 5)]) }
+  return readWait(directory as Directory, 5, 4_000)
 })
 
 const marks = combinations<RestoreMark>({
