@@ -4,7 +4,9 @@ import timers from 'node:timers/promises'
 import { type Test, t } from 'tap'
 import { type CallerPlan, measureCallers, recordCallers, WrongAnswer } from '../../bench/runner/callers.ts'
 import { partOfPace } from '../../bench/runner/pace.ts'
+import type { WorkloadSettings } from '../../bench/runner/workload.ts'
 import { stampedValue, WatcherGroup } from '../../bench/systems/loads/watchers.ts'
+import { idleWorkload } from '../../bench/workloads/key-value/idle.ts'
 import { zipfian } from '../../bench/workloads/key-value/ycsb.ts'
 import { workloads } from '../../bench/workloads/table.ts'
 import { Random } from '../../lib/base/random.ts'
@@ -211,4 +213,13 @@ t.test('a change that does not reach a watcher ends the run, unless it asks only
   const late = await measureWatchers(true, { ...plan, leadInMs: 60 })
   t.ok(Number.isNaN(late.p50Ms), 'without a change, the delay is unknown')
   await t.rejects(measureWatchers(false), /version 12 after 9/)
+})
+
+t.test('the workload `idle` lets its systems settle together for a minute, however short its turns are', async t => {
+  useVirtualTime(t)
+  const settings = { durationMs: 100, systems: ['stretto', 'etcd'] } as Partial<WorkloadSettings> as WorkloadSettings
+  const [idle] = idleWorkload.plan(settings)
+  const begunAt = performance.now()
+  await idle!.prepare!({ description: 'etcd' }, { round: 0, timeFactor: 1 }, () => timers.setTimeout(5_000))
+  t.equal(Math.round(performance.now() - begunAt), 60_000)
 })
