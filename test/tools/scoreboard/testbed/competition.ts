@@ -51,7 +51,7 @@ export function compete(competition: Competition, disturb?: Disturbance): Scenar
 }
 
 function send(testbed: Testbed, db: Client, { kind, keys }: PlannedCall, load: Load): Promise<unknown> {
-  const { method, timeout, workMs, cpuMs = 0 } = kind
+  const { method, listsKeys, timeout, workMs, cpuMs = 0 } = kind
   const work = (): Promise<void> => testbed.sleep(workMsAt(kind, load.elapsedMs), testbed.processOf(db))
   if (method === 'withLock') return db.withLock('lock', work, { wait: timeout ?? usualTimeoutMs })
   if (method === 'update') return db.update(keys[0]!, value => String(Number(value ?? 0) + 1), { timeout })
@@ -61,7 +61,7 @@ function send(testbed: Testbed, db: Client, { kind, keys }: PlannedCall, load: L
       if (workMs !== undefined) await work()
       testbed.cpu.spend(cpuMs, testbed.processOf(db))
     },
-    { timeout }
+    { timeout, reads: listsKeys ? keys : undefined }
   )
 }
 

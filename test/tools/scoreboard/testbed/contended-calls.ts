@@ -12,6 +12,8 @@ export interface CallKind {
   readonly callers?: number
   /** The default is `transact`. */
   readonly method?: 'update' | 'withLock'
+  /** The transaction lists its keys in `reads`. */
+  readonly listsKeys?: boolean
   /** How long the function awaits something else. This may depend on the time since the first call. */
   readonly workMs?: number | ((time: number) => number)
   /** How long the function computes. */
