@@ -28,9 +28,9 @@ mkdirSync(directory, { recursive: true })
 console.error(`The reports are kept in ${directory}.`)
 const page = new URL('docs/core/performance.md', rootDirectory)
 for (const name of chosen) {
-  const { runs, secondMetric } = publishedTables[name]!
+  const { runs, secondMetric, omitted } = publishedTables[name]!
   const reports = runs.map((run, at) => measure(`${name}-${at + 1}`, run))
-  const results = reports.flatMap(report => report.results)
+  const results = reports.flatMap(report => report.results).filter(({ title }) => !omitted?.test(title))
   const rows = [...results, ...(secondMetric ? results.map(result => comparedBy(result, secondMetric)) : [])]
   const before = readFileSync(page, 'utf8')
   assert(placeOf(name).test(before), `the performance page has a place for ${name}`)

@@ -2,7 +2,6 @@
 // Each number is even, so all systems go first equally often. With six, a lone caller runs twice in each instance.
 // Turns and warm-up are those that docs/internals/benchmarks.md describes.
 import { costMetric, type Metric } from '../runner/metric.ts'
-import { transferCpuTime } from '../workloads/transfer/transfer.ts'
 
 export interface PublishedRun {
   /** The arguments after `--workloads`. */
@@ -16,17 +15,22 @@ export interface PublishedTable {
   readonly runs: readonly PublishedRun[]
   /** Each result gets a second row, which compares the systems by this figure. */
   readonly secondMetric?: Metric
+  /** Matches the titles of results that only repeat what their neighbours show. */
+  readonly omitted?: RegExp
 }
 
 const sixRounds = '--rounds 6'
 /** In a shorter turn, each caller would make only a few calls. */
 const farApart = `--connections 16 --delay 75ms --duration 6s --peer etcd ${sixRounds}`
-const tunedGlibc = { MALLOC_MMAP_THRESHOLD_: '4194304', MALLOC_TRIM_THRESHOLD_: '33554432' }
 
 const oneRun = (options: string): PublishedTable => ({ runs: [{ options }] })
 const valuesOf = (size: string, keys: number): string =>
   `put,get --value-size ${size} --keys ${keys} --in-flight 16 --connections 1 --peer etcd ${sixRounds}`
 const getsOf = (keys: number): string => `get --keys ${keys} --in-flight 256 --connections 1 ${sixRounds}`
+const rushOf = (calls: string): PublishedTable => ({
+  ...oneRun(`rush --calls ${calls} --peer postgres --rounds 4`),
+  omitted: /offered (50|300) %|(update|reads), offered 100 %/
+})
 
 /** Each name marks a place in the page. */
 export const publishedTables: Readonly<Record<string, PublishedTable>> = {
@@ -41,14 +45,9 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
       { options: `get --in-flight 64 ${farApart}`, label: 'round trips of 150 ms' }
     ]
   },
-  ycsb: oneRun(`ycsb-a,ycsb-c,ycsb-e --in-flight 64 --connections 16 --peer etcd ${sixRounds}`),
+  ycsb: oneRun(`ycsb-a,ycsb-c --in-flight 64 --connections 16 --peer etcd ${sixRounds}`),
   values: { runs: [{ options: valuesOf('64KiB', 4_096), label: '64 KiB' }] },
-  large: {
-    runs: [
-      { options: valuesOf('1MiB', 256), label: '1 MiB' },
-      { options: valuesOf('1MiB', 256), label: '1 MiB, tuned glibc', env: tunedGlibc }
-    ]
-  },
+  large: { runs: [{ options: valuesOf('1MiB', 256), label: '1 MiB' }] },
   keys: {
     runs: [
       { options: getsOf(10_000), label: '10,000 keys' },
@@ -61,11 +60,9 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
   fleet: oneRun(`fleet --peer etcd ${sixRounds}`),
   quiet: oneRun(`quiet --peer postgres-prepared ${sixRounds}`),
   contention: oneRun(`contention --calls record,order,count --peer postgres ${sixRounds}`),
-  rush: oneRun('rush --peer postgres --rounds 4'),
-  transfer: {
-    ...oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
-    secondMetric: transferCpuTime
-  },
+  rush: rushOf('update,transact'),
+  'rush-reads': rushOf('reads,order'),
+  transfer: oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
   jobs: oneRun(`jobs --peer redis ${sixRounds}`)
 }
 
