@@ -109,11 +109,6 @@ export class IndexScan {
       .sort(compare)
   }
 
-  /** Returns a value of the field with this number as a tuple has it. */
-  scalarOf(value: FieldValue, fieldNumber: number): Scalar {
-    return comparable(value, this.definition.fields[fieldNumber]!)
-  }
-
   /** A condition holds if an index of its field alone would find the record. */
   #holds({ field, needsAll, values, bounds }: RecordCondition, value: string): boolean {
     const found = new IndexScan({ ...this.definition, fields: [field], conditions: [] }).tuplesOf(value).flat()
@@ -130,18 +125,6 @@ export class IndexScan {
     }
     return compareScalars(a.record.key, b.record.key)
   }
-}
-
-/** Adds the numbers among the values as decimals, with enough places for any double, and rounds once. */
-export function exactSumOf(values: readonly Scalar[]): number {
-  const places = 400
-  let sum = 0n
-  for (const value of values) {
-    if (typeof value !== 'number') continue
-    const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e(.+))?$/.exec(String(value))!
-    sum += BigInt(whole + fraction.padEnd(places + Number(exponent), '0'))
-  }
-  return Number(`${sum}e-${places}`)
 }
 
 function sourceOf(pattern: readonly Uint8Array[]): string {
@@ -176,7 +159,7 @@ function bytesOf(text: string): Uint8Array {
   return bytes.includes('\ufffd') ? notModelled('strings that are not valid Unicode') : bytes
 }
 
-function comparable(value: FieldValue, { ignoresCase }: IndexField): Scalar {
+export function comparable(value: FieldValue, { ignoresCase }: IndexField): Scalar {
   if (!isBytes(value)) return value
   const bytes = ignoresCase ? value.map(byte => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte)) : value
   if (bytes.length < keptStringBytes) return latinTextOf(bytes)
