@@ -61,13 +61,16 @@ export class ObservedWatch {
 }
 
 export class HarnessLink implements WatchSink {
-  open = true
+  /** The link is full after this number of further frames. */
+  room = Number.POSITIVE_INFINITY
   readonly watches = new Map<number, ObservedWatch>()
   readonly feed: WatchFeed
   frames = 0
   /** The changes of the last frame, as the hub has encoded them. */
   lastPacked: Uint8Array | null = null
   #begins = false
+  /** The watches that have received a page since the link became full. */
+  readonly #overflowed = new Set<number>()
   readonly #harness: WatchHarness
 
   constructor(harness: WatchHarness) {
@@ -75,9 +78,14 @@ export class HarnessLink implements WatchSink {
     this.feed = harness.hub.feed(this)
   }
 
+  get open(): boolean {
+    return this.room > 0
+  }
+
   events(revision: number, packed: Uint8Array, receivers: readonly WatchRecipient[]): void {
     if (!this.open) throw new Error('a link that is full is told of events')
     this.frames++
+    this.room--
     this.lastPacked = packed
     const changes = readChanges(packed)
     for (const { number, positions } of receivers) {
@@ -99,8 +107,11 @@ export class HarnessLink implements WatchSink {
 
   entries(number: number, page: { readonly anew: boolean; readonly last: boolean; readonly body: Uint8Array }): void {
     const watch = this.watches.get(number)
-    // One page may be on its way when the link fills.
     if (watch === undefined || watch.credit <= 0) throw new Error('entries for nobody')
+    // One page of each watch may be on its way when the link fills.
+    if (this.#overflowed.has(number)) throw new Error('a link that is full gets a second page of a watch')
+    if (!this.open) this.#overflowed.add(number)
+    this.room--
     watch.credit -= page.body.length
     const [revision, ...entries] = unpack(page.body) as [number, ...MsgpackValue[]]
     if (page.anew) watch.take({ revision, changes: [], reset: true })
@@ -111,6 +122,7 @@ export class HarnessLink implements WatchSink {
 
   progress(revision: number, numbers: readonly number[]): void {
     if (!this.open && !this.#begins) throw new Error('a link that is full is told how far it is')
+    this.room--
     for (const number of numbers) this.watches.get(number)!.take({ revision, changes: [], progress: true })
   }
 
@@ -172,8 +184,9 @@ export class HarnessLink implements WatchSink {
     }
   }
 
-  opens(): void {
-    this.open = true
+  opens(room = Number.POSITIVE_INFINITY): void {
+    this.room = room
+    this.#overflowed.clear()
     this.feed.drained()
   }
 }

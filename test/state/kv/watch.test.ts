@@ -35,6 +35,8 @@ const values = fc.array(
   }),
   { minLength: 1, maxLength: 3 }
 )
+/** The number of frames that fill a link again. */
+const room = fc.constantFrom(1, 2, 5, Number.POSITIVE_INFINITY)
 const step = fc.oneof(
   { arbitrary: fc.record({ do: fc.constant('commit' as const), values, cold: fc.boolean() }), weight: 10 },
   {
@@ -53,7 +55,8 @@ const step = fc.oneof(
   },
   { arbitrary: fc.record({ do: fc.constant('credit' as const), watch: fc.nat(), bytes: fc.nat(3000) }), weight: 4 },
   { arbitrary: fc.record({ do: fc.constant('end' as const), watch: fc.nat() }), weight: 1 },
-  { arbitrary: fc.record({ do: fc.constant('full' as const), link: fc.nat(2), full: fc.boolean() }), weight: 3 },
+  { arbitrary: fc.record({ do: fc.constant('full' as const), link: fc.nat(2) }), weight: 2 },
+  { arbitrary: fc.record({ do: fc.constant('drain' as const), link: fc.nat(2), room }), weight: 3 },
   { arbitrary: fc.record({ do: fc.constant('gone' as const), link: fc.nat(2) }), weight: 1 },
   { arbitrary: fc.record({ do: fc.constant('compact' as const), behind: fc.nat(10) }), weight: 1 },
   { arbitrary: fc.record({ do: fc.constant('pass' as const), ms: fc.constantFrom(0, 0, 1, 300, 5000) }), weight: 6 }
@@ -95,8 +98,9 @@ t.test('every watch gets all matching changes in order and once, after any steps
           const [{ link, heard }] = watches.splice(each.watch % watches.length, 1) as [(typeof watches)[number]]
           link.end(heard)
         } else if (each.do === 'full') {
-          if (each.full) links[each.link]!.open = false
-          else links[each.link]!.opens()
+          links[each.link]!.room = 0
+        } else if (each.do === 'drain') {
+          links[each.link]!.opens(each.room)
         } else if (each.do === 'gone') {
           const link = links[each.link]!
           link.feed.close()
@@ -132,7 +136,7 @@ t.test('the slots for scans are free again, however watches end that hold one or
     {
       cancelled: (link, watch) => link.end(watch),
       disconnected: link => link.feed.close(),
-      'a full connection': link => (link.open = false),
+      'a full connection': link => (link.room = 0),
       'no credit': () => {},
       compacted: (_link, _watch, harness) => (harness.table.compacted = harness.put('a', 'later'))
     }
@@ -230,7 +234,7 @@ t.test('a change is encoded once for all links, also for one that receives it la
   const harness = new WatchHarness()
   const links = [harness.link(), harness.link(), harness.link()]
   for (const link of links) link.watch({ from: 'k', to: 'k\0' })
-  links[2]!.open = false
+  links[2]!.room = 0
   harness.put('k', 'v')
   harness.run()
   const [first, second, late] = links as [HarnessLink, HarnessLink, HarnessLink]
@@ -250,7 +254,7 @@ t.test('a watch without credit or with a full connection needs no memory, and de
   const slow = other.watch({ ...all, credit: 1 })
   const behind = full.watch(all)
   const quick = other.watch({ ...all, credit: 10_000_000 })
-  full.open = false
+  full.room = 0
   for (let at = 0; at < 1000; at++) {
     harness.put('k', `${at}`.padStart(100))
     harness.run()
@@ -266,6 +270,34 @@ t.test('a watch without credit or with a full connection needs no memory, and de
   t.strictSame(slow.revisions, quick.revisions)
   t.strictSame(behind.revisions, quick.revisions)
   t.ok(harness.walks > 0, 'from the past')
+  t.end()
+})
+
+t.test('a watch whose own frames fill its link pauses each time, and then continues without a gap', t => {
+  const sources = {
+    'the buffer': [{}, { after: 1 }, 12],
+    'the history': [{ bufferBytesMax: 0 }, { after: 1 }, 12],
+    'the current entries': [{}, { initial: true }, 6]
+  } as const
+  for (const [source, [limits, start, frames]] of Object.entries(sources)) {
+    for (const room of [1, 2, 3]) {
+      const harness = new WatchHarness(limits)
+      // Changes are buffered only while a watch is open.
+      harness.link().watch(all)
+      for (let at = 0; at < 12; at++) harness.put(`k${at}`, 'v')
+      harness.run()
+      const link = harness.link()
+      link.room = 0
+      const watch = link.watch({ ...all, ...start })
+      const expected = Array.from({ length: frames / room }, (_, at) => (at + 1) * room)
+      const received = expected.map(() => {
+        link.opens(room)
+        harness.run(10)
+        return watch.revisions.length
+      })
+      t.strictSame([received, watch.checker.revision], [expected, 13], `from ${source}, ${room} frames at a time`)
+    }
+  }
   t.end()
 })
 
