@@ -72,10 +72,14 @@ export class OracleUsers {
 
   /** A watch of this user has reported a change of the key at this revision. */
   watched(name: string, key: string, revision: number): void {
-    const version = this.#history.findLastIndex(({ since }) => since < revision)
-    check(this.has(name, { access: access.read, from: key, to: undefined }, version), 'IR2', () => {
+    check(this.has(name, { access: access.read, from: key, to: undefined }, this.versionAt(revision)), 'IR2', () => {
       return `${name} gets a change of ${key} at revision ${revision} without permission to read it`
     })
+  }
+
+  /** The number of changes that precede this revision in the log. A replica that has the revision knows all of them. */
+  versionAt(revision: number): number {
+    return this.#history.findLastIndex(({ since }) => since < revision)
   }
 
   /** The number of changes so far. */

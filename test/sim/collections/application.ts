@@ -63,8 +63,9 @@ export class Application {
     const context = this.#context
     const { random } = caller
     const atRevision = random.chance(0.3) ? Math.max(1, context.store.revision - random.below(60)) : undefined
-    const isLocal = atRevision !== undefined && atRevision <= db.internals.session.locallyReadRevision
-    const checker = new CallChecker(context, user, isLocal)
+    const { locallyReadRevision } = db.internals.session
+    const isLocal = atRevision !== undefined && atRevision <= locallyReadRevision
+    const checker = new CallChecker(context, user, isLocal ? locallyReadRevision : undefined)
     const index = openRecords(db, query.namespace).by[query.index]
     const options = { atRevision, ...(cursor !== undefined && { [query.upTo ? 'before' : 'cursor']: cursor }) }
     if (context.store.indexes.unfinished(false) !== undefined) context.count('query during a build or drop')
