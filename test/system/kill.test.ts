@@ -1,6 +1,6 @@
 // `kill -9` for the leader and for all nodes under many concurrent calls: no acknowledged write is lost or applied
 // twice. test/sim/failover.test.ts asserts the length of the pauses in virtual time.
-import { t } from 'tap'
+import { type Test, t } from 'tap'
 import { Load } from '../helpers/cluster/checked-load.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 
@@ -9,6 +9,7 @@ const keysCount = 100_000
 
 t.test('no acknowledged write is lost when the leader is killed repeatedly, and then all nodes at once', async t => {
   const cluster = await RealCluster.start(t)
+  await needsFollower(t, cluster)
   const db = cluster.client()
   const load = new Load(db)
   const lags: number[] = []
@@ -42,3 +43,14 @@ t.test('no acknowledged write is lost when the leader is killed repeatedly, and 
   }
   for (const id of cluster.ids) t.equal(cluster.node(id).err, '')
 })
+
+/** A write needs a follower. Kills cannot show that, because the followers still receive what a killed leader sent. */
+async function needsFollower(t: Test, cluster: RealCluster): Promise<void> {
+  const { id } = await cluster.leader()
+  const db = cluster.clientOf(id)
+  await db.put('majority', 'running')
+  const followers = cluster.ids.filter(other => other !== id).map(other => cluster.node(other))
+  for (const node of followers) node.signal('SIGSTOP')
+  await t.rejects(db.put('majority', 'paused', { timeout: 500 }), { code: 'TIMED_OUT' }, 'no result without them')
+  for (const node of followers) node.signal('SIGCONT')
+}
