@@ -27,8 +27,8 @@ const oneRun = (options: string): PublishedTable => ({ runs: [{ options }] })
 const valuesOf = (size: string, keys: number): string =>
   `put,get --value-size ${size} --keys ${keys} --in-flight 16 --connections 1 --peer etcd ${sixRounds}`
 const getsOf = (keys: number): string => `get --keys ${keys} --in-flight 256 --connections 1 ${sixRounds}`
-const rushOf = (calls: string): PublishedTable => ({
-  ...oneRun(`rush --calls ${calls} --peer postgres --rounds 4`),
+const rushOf = (options: string): PublishedTable => ({
+  ...oneRun(`rush ${options} --rounds 4`),
   omitted: /offered (50|300) %|(update|reads), offered 100 %/
 })
 
@@ -60,8 +60,8 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
   fleet: oneRun(`fleet --peer etcd ${sixRounds}`),
   quiet: oneRun(`quiet --peer postgres-prepared ${sixRounds}`),
   contention: oneRun(`contention --calls record,order,count --peer postgres ${sixRounds}`),
-  rush: rushOf('update,transact'),
-  'rush-reads': rushOf('reads,order'),
+  rush: rushOf('--calls update,transact --peer postgres'),
+  'rush-reads': rushOf('--calls reads,order'),
   transfer: oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
   jobs: oneRun(`jobs --peer redis ${sixRounds}`)
 }
