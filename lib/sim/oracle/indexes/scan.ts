@@ -61,11 +61,11 @@ export class IndexScan {
     const read = (field: IndexField, element = 0): Scalar => {
       if (record === null) return null
       const found = follow(record, field.path, element)
-      if (found === undefined) return comparable(field.defaultValue, field)
-      if (typeof found === 'string') return comparable(bytesOf(found), field)
+      if (found === undefined) return tupleScalarOf(field.defaultValue, field)
+      if (typeof found === 'string') return tupleScalarOf(bytesOf(found), field)
       return typeof found === 'object' ? null : (found as boolean | number)
     }
-    if (!conditions.every(({ field, values }) => values.some(each => comparable(each, field) === read(field))))
+    if (!conditions.every(({ field, values }) => values.some(each => tupleScalarOf(each, field) === read(field))))
       return []
     const path = fields.find(field => field.path.includes(null))?.path
     const array = path && follow(record, path.slice(0, path.indexOf(null)), 0)
@@ -79,7 +79,7 @@ export class IndexScan {
     const { fields } = this.definition
     const wanted = values.map((value, at) => {
       const { values: given = [value], needsAll = false } = choices.find(each => each.fieldNumber === at) ?? {}
-      return { scalars: given.map(each => comparable(each, fields[at]!)), needsAll }
+      return { scalars: given.map(each => tupleScalarOf(each, fields[at]!)), needsAll }
     })
     const fits = (tuple: Tuple): boolean =>
       wanted.every(({ scalars }, at) => scalars.includes(tuple[at]!)) &&
@@ -113,7 +113,7 @@ export class IndexScan {
   #holds({ field, needsAll, values, bounds }: RecordCondition, value: string): boolean {
     const found = new IndexScan({ ...this.definition, fields: [field], conditions: [] }).tuplesOf(value).flat()
     if (values === null) return found.some(each => bounds.every(bound => isWithin(each, bound, field)))
-    const isFound = (each: FieldValue): boolean => found.includes(comparable(each, field))
+    const isFound = (each: FieldValue): boolean => found.includes(tupleScalarOf(each, field))
     return needsAll ? values.every(isFound) : values.some(isFound)
   }
 
@@ -159,7 +159,7 @@ function bytesOf(text: string): Uint8Array {
   return bytes.includes('\ufffd') ? notModelled('strings that are not valid Unicode') : bytes
 }
 
-export function comparable(value: FieldValue, { ignoresCase }: IndexField): Scalar {
+export function tupleScalarOf(value: FieldValue, { ignoresCase }: IndexField): Scalar {
   if (!isBytes(value)) return value
   const bytes = ignoresCase ? value.map(byte => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte)) : value
   if (bytes.length < keptStringBytes) return latinTextOf(bytes)
@@ -172,7 +172,7 @@ export function compareScalars(a: Scalar, b: Scalar): number {
 }
 
 function isWithin(value: Scalar, bound: IndexBound, field: IndexField): boolean {
-  const limit = comparable(bound.value, field)
+  const limit = tupleScalarOf(bound.value, field)
   if (typeof value !== typeof limit) return false
   if (bound.relation === 'startsWith') return String(value).startsWith(String(limit))
   const order = compareScalars(value, limit)
