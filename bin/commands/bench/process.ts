@@ -1,5 +1,4 @@
 // A child process of `stretto bench`, which serves a load generator, a proxy, or an instance of an application.
-import { setFlagsFromString } from 'node:v8'
 import type { Command } from 'commander'
 import { DelayProxy } from '../../../bench/runner/delay-proxy.ts'
 import { serveObject } from '../../../bench/runner/remote-object.ts'
@@ -25,8 +24,6 @@ async function serveRole(role: string): Promise<void> {
   const create = roles[role] ?? workloads[role]?.createInstance
   if (create === undefined || process.send === undefined)
     throw new UsageError("this command is internal: run 'stretto bench'")
-  // The benchmark's own processes warm up as quickly as a node does. An application keeps the defaults of Node.
-  if (role in roles) setFlagsFromString('--always-sparkplug')
   process.on('SIGINT', () => {}) // the benchmark handles Ctrl-C and stops this process
   const target = create()
   serveObject(target)
