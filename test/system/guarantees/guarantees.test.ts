@@ -96,10 +96,10 @@ t.test('three processes', async t => {
     const { trusted, reasons } = await cluster.status('n1')
     t.match({ trusted, reasons: reasons.join() }, { trusted: false, reasons: /is missing acknowledged records/ })
     await Promise.all([cluster.start('n2').ready(), cluster.start('n3').ready(), corrupt.ready()])
-    t.strictSame(
-      corrupt.lines.filter(({ role }) => role === 'leader'),
-      []
-    )
+    // Once another leader has completed its log, the node may win a later election.
+    const { role } = await corrupt.line(({ event, leader }) => event === 'role' && leader !== null)
+    t.equal(role, 'follower', 'its first leader is another node')
+    t.equal((await cluster.clientOf('n1').get('order', patient))?.value, '499', 'it has the lost data again')
   })
 })
 
