@@ -24,18 +24,25 @@ const config = db.sub('config/', settings)
 await config.put('web', { theme: 'light', pageSize: 20 })
 
 // Reads of a mirror are local. It receives each change within milliseconds, and survives reconnects.
-await using mirror = await config.mirror()
-console.log('web shows', mirror.get('web')?.value.pageSize, 'rows')
+// Without `skip`, one invalid value would stop it. With it, that key is missing until its value is corrected.
+await using mirror = await config.mirror({ undecodable: 'skip' })
+let web = mirror.get('web')?.value
+console.log('web shows', web?.pageSize, 'rows')
 
-const changed = new Promise<void>(resolve => {
-  mirror.on('change', changes => {
-    for (const { type, entry } of changes) console.log(type, entry.key, JSON.stringify(entry.value))
-    resolve()
-  })
+let onChange = (): void => {}
+mirror.on('error', error => console.log('ignored:', (error as StrettoError).message))
+mirror.on('change', () => {
+  web = mirror.get('web')?.value ?? web // keeps the last good value
+  console.log('web shows', web?.pageSize, 'rows')
+  onChange()
 })
-await config.update('web', value => ({ ...(value ?? { theme: 'light' }), pageSize: 50 }))
-await changed
-console.log('web shows', mirror.get('web')?.value.pageSize, 'rows')
+
+// An operator makes a typo, and corrects it.
+for (const text of ['{"theme":"light",pageSize:50}', '{"theme":"light","pageSize":50}']) {
+  const changed = new Promise<void>(resolve => (onChange = resolve))
+  await db.put('config/web', text)
+  await changed
+}
 
 try {
   await config.put('web', { theme: 'dark', pageSize: 0 })

@@ -11,7 +11,8 @@ import { compile, root } from '../tools/runner/compile.ts'
 
 const said: Readonly<Record<string, string>> = {
   'configuration.ts': `web shows 20 rows
-put web {"theme":"light","pageSize":50}
+ignored: the value of 'config/web' cannot be decoded
+web shows 20 rows
 web shows 50 rows
 refused: pageSize: at least 1
 `,

@@ -1,4 +1,7 @@
 // The async iterator of ranges and watches: `next` gives the items in order, then the error, then the end.
+
+import type { Env } from '../../base/env.ts'
+import { printFailureOf } from '../../base/process/guard.ts'
 import { addAbortListener, PendingCall, removeAbortListener } from './call.ts'
 
 /**
@@ -12,16 +15,22 @@ export interface AsyncItems<T> extends AsyncIterableIterator<T>, AsyncDisposable
   return?(value?: PromiseLike<undefined>): Promise<IteratorResult<T, undefined>>
 }
 
+type StreamClient = { readonly env: Env; readonly requests: { readonly isClosing: boolean } }
+
 /** An async iterator over items that a producer pushes. Subclasses hold the queue. */
 export abstract class QueuedIterator {
   readonly #signal: AbortSignal | null
   readonly #waiting: PendingCall[] = []
   #error: { readonly reason: unknown } | null = null
   #isEnded = false
+  /** For a stream that begins before its loop: its client, for as long as nobody would get a failure. */
+  #unheardIn: StreamClient | undefined
+  #cancelPrint: (() => void) | undefined
 
   /** Aborting `signal` drops the items that have arrived and ends the iterator with the signal's reason. */
-  constructor(signal: AbortSignal | null) {
+  constructor(signal: AbortSignal | null, unheardIn?: StreamClient) {
     this.#signal = signal
+    this.#unheardIn = unheardIn
   }
 
   /** Removes the next item that has arrived; undefined where there is none. */
@@ -53,6 +62,7 @@ export abstract class QueuedIterator {
   }
 
   next(): Promise<never> {
+    this.noteHeard()
     const value = this.hasWaiting ? undefined : this.take()
     if (value !== undefined) {
       const isAborted = this.#isEnded && this.#signal?.aborted === true
@@ -69,6 +79,7 @@ export abstract class QueuedIterator {
   }
 
   return(): Promise<IteratorReturnResult<undefined>> {
+    this.noteHeard()
     this.end()
     this.discard()
     this.#error = null
@@ -84,8 +95,17 @@ export abstract class QueuedIterator {
   fail(reason: unknown): void {
     if (this.#isEnded) return
     this.#error = { reason }
+    const isUnheard = (): boolean => this.#unheardIn?.requests.isClosing === false && !this.#signal?.aborted
+    const print = (): unknown => isUnheard() && printFailureOf('a watch without a loop')(reason)
+    // A loop that begins a moment later still gets the error.
+    if (isUnheard()) this.#cancelPrint = this.#unheardIn!.env.after(1000, print)
     this.end()
     this.resolveWaiting()
+  }
+
+  protected noteHeard(): void {
+    this.#unheardIn = undefined
+    this.#cancelPrint?.()
   }
 
   /** From now on the signal ends the iterator; false where it has been aborted already. */

@@ -86,6 +86,7 @@ export class LeaseGuard implements Held {
   }
 
   get signal(): AbortSignal {
+    this.#lease.unheardAs = undefined
     return this.#ended.signal
   }
 

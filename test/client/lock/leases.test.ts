@@ -10,6 +10,9 @@ import { commandOp, ttlMsMax } from '../../../lib/protocol/kv/commands.ts'
 import { type MsgpackValue, pack } from '../../../lib/protocol/msgpack.ts'
 import { VirtualTime } from '../../helpers/time/virtual-time.ts'
 
+// The client prints each loss for which a test has taken no signal.
+t.capture(console, 'error')
+
 /** The session, played by hand: commands are answered after a while, or not at all. */
 class Harness {
   readonly time = new VirtualTime()

@@ -6,6 +6,9 @@ import type { LockKind } from '../../../lib/client/lock/holder.ts'
 import type { AcquireOptions } from '../../../lib/client/lock/lease-guard.ts'
 import { SimClients } from '../../helpers/sim/sim-clients.ts'
 
+// The client prints each loss for which a test has taken no signal.
+t.capture(console, 'error')
+
 const origin = { host: 'web-3', pid: 4711 }
 
 type Acquire = (db: Client, name: string, options?: AcquireOptions) => Promise<Held>

@@ -6,6 +6,9 @@ import { byCreation, WaitQueue } from '../../../lib/client/lock/wait-queue.ts'
 import { freshSeeds } from '../../helpers/seeds.ts'
 import { type SimClient, SimClients } from '../../helpers/sim/sim-clients.ts'
 
+// The client prints each loss for which a test has taken no signal.
+t.capture(console, 'error')
+
 type Acquire = (db: Client, options?: AcquireOptions) => Promise<Held>
 
 const kinds: Readonly<Record<string, Acquire>> = {

@@ -8,6 +8,9 @@ import { type QueuePosition, type QueueStore, WaitQueue } from '../../../lib/cli
 import { op } from '../../../lib/client/txn/operations.ts'
 import { type SimClient, SimClients } from '../../helpers/sim/sim-clients.ts'
 
+// The client prints each loss for which a test has taken no signal.
+t.capture(console, 'error')
+
 /** What was acquired, in order; nothing is released by itself. */
 function asking(ask: () => Promise<Held>, name: string, order: string[], held = new Map<string, Held>()) {
   ask().then(

@@ -66,3 +66,11 @@ t.test('after the loop has taken too little to earn new credit', async t => {
   t.equal((await sim.end(watch.next())).value?.changes.length, 1)
   t.strictSame([await sim.end(watch.ready()), watch.revision], [revision, null])
 })
+
+t.test('after a failure, it rejects with the error of the loop', async t => {
+  const { sim, db } = await start()
+  const watch = db.watch({ key: 'a', prefix: 'b' })
+  const error = await sim.rejection(watch.ready())
+  t.match(error, { code: 'BAD_REQUEST' })
+  t.equal(await sim.rejection(watch.next()), error)
+})
