@@ -4,6 +4,7 @@ import { checkList, rejectUnknownOptions } from '../../base/arguments.ts'
 import { type CallOptions, knownOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
+import { awaitPendingWrites } from '../../client/txn/pending-writes.ts'
 import { allWrites, runSeries } from '../../client/write/write-series.ts'
 import { leaving, operationsOf, withWrites } from '../format/job-moves.ts'
 import { decodeTerms, type JobState, recordOf } from '../format/job-record.ts'
@@ -94,6 +95,7 @@ async function* presentPositions(
   states: readonly JobState[],
   options: CallOptions
 ): AsyncGenerator<Position[]> {
+  await awaitPendingWrites(scope.jobs.session, options)
   const { revision } = await readPauseState(scope.jobs, options)
   const now = scope.jobs.now()
   // Positions that are written after the call began are skipped. The exception is a due job that a worker has promoted

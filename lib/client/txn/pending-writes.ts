@@ -1,0 +1,20 @@
+// Keeps the call order for a call that reads first, and whose read decides whether it writes at all.
+import type { StrettoError } from '../../base/errors/errors.ts'
+import { LocalWait } from '../connection/local-wait.ts'
+import type { CallOptions } from '../options.ts'
+import type { SessionClient } from '../session-client.ts'
+import { storeCommand } from '../store-requests.ts'
+import { sequenceOf } from './encode-txn.ts'
+
+/** Resolves when a read sees the client's earlier writes. If some are pending, an empty transaction follows them. */
+export async function awaitPendingWrites(session: SessionClient, options: CallOptions): Promise<void> {
+  if (!session.hasPendingWrites) return
+  // The call itself has changed nothing yet, so it must not report the unknown fate of that transaction.
+  const wait = new LocalWait(session.context, session.deadline(options))
+  const ended = wait.begin(options.signal)
+  session.sendWrite(storeCommand(sequenceOf([])), { timeout: options.timeout }).then(
+    () => wait.wake(),
+    (error: StrettoError) => error.fate === 'unknown' || !wait.isPending || wait.endWith(() => error)
+  )
+  await ended
+}
