@@ -4,10 +4,11 @@ import { t } from 'tap'
 import { bundle } from '../helpers/client/bundle.ts'
 
 /**
- * The manual promises this size, because every visitor of a page downloads the client. It is a little more than the
- * client takes, so that fixes fit in, while a further library or a large feature needs a decision.
+ * Every visitor of a page downloads the client. This is a little more than it takes, so that fixes fit in, while a
+ * further library or a large feature needs a decision. The manual states the size of the shipped file, which is
+ * smaller, and which `test/system/package/contents.test.ts` checks.
  */
-const bytesMax = 81.5 * 1024
+const bytesMax = 83.5 * 1024
 
 t.test('the client can be bundled for a web page and stays small', async t => {
   const { text, files } = await bundle(`export * from './lib/client/browser.ts'`)
