@@ -12,7 +12,11 @@ export async function awaitPendingWrites(session: SessionClient, options: CallOp
   // The call itself has changed nothing yet, so it must not report the unknown fate of that transaction.
   const wait = new LocalWait(session.context, session.deadline(options))
   const ended = wait.begin(options.signal)
-  session.sendWrite(storeCommand(sequenceOf([])), { timeout: options.timeout }).then(
+  const send = (): Promise<unknown> =>
+    (session.lastBarrier = session.sendWrite(storeCommand(sequenceOf([])), { timeout: options.timeout }))
+  // That transaction is a pending write too, so overlapping calls share it. They would otherwise send more for ever.
+  const barrier = session.lastBarrier?.catch(() => wait.isPending && send()) ?? send()
+  barrier.then(
     () => wait.wake(),
     (error: StrettoError) => error.fate === 'unknown' || !wait.isPending || wait.endWith(() => error)
   )
