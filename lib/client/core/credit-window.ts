@@ -71,6 +71,10 @@ export class SharedWindow {
     return this.#bytes / Math.min(sharesMax, this.streams.size || 1)
   }
 
+  shrink(): void {
+    this.#bytes = aheadBytesMin
+  }
+
   /**
    * Call it when a stream asks for data, and call the result when that has arrived. It resizes the window, and returns
    * by which factor the stream may ask for more, so that streams that leave their shares unused do not slow it down.
