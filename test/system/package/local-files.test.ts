@@ -9,7 +9,7 @@ import { t } from 'tap'
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 
 const secrets = ['peer-secret', 'backup-key', 'token', 'stretto-token', 'certs/ca.key', 'deploy/compose/peer-secret']
-const exported = ['local.backup', 'backup.jsonl']
+const exported = ['local.backup', 'backup.jsonl', 'orders.csv', 'preview.json']
 const dataOfGuides = ['stretto-data', 'store-data', 'data', 'copy', 'maintenance', 'restored']
 const dataDirectories = [...dataOfGuides, 'examples/data', 'examples/chat/data', 'examples/auction/stretto-data']
 const shipped = ['deploy/compose/compose.yaml', 'lib/server/maintenance/ballast.ts', 'package.json']
