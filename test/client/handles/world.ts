@@ -191,7 +191,7 @@ export class World {
       const call = calls[at % calls.length]!
       await call().catch(error => assert.ok(this.explains(error), error))
       const lateMs = this.#sim.now - calledAt - options.timeout
-      assert.ok(lateMs <= latenessMsMax, `${call} has ended ${lateMs} ms after its timeout`)
+      assert.ok(lateMs <= latenessMsMax, `${String(call)} has ended ${lateMs} ms after its timeout`)
     }
     await Promise.all(upTo(16 * calls.length).map(check))
   }
