@@ -20,8 +20,8 @@ export const plainLeaseTtl = 2 * ttl
 const freedMsMax = 20_000
 const settledMsMax = 60_000
 const timeout = 2_000
-/** The client notices a deadline this much later at most. */
-const latenessMsMax = 50
+/** A deadline is noticed up to 50 ms late, and a range also waits for the pages that were asked for before it. */
+const latenessMsMax = 150
 /** A range reads this far ahead of its loop. */
 const rangeAheadBytes = 1_310_720
 
@@ -170,7 +170,10 @@ export class World {
     const survivors = Number(this.#isEmbedded || hasSurvivor)
     const nodes = this.#sim.cluster.nodes.slice(survivors).filter(node => node.processRun !== null)
     for (const node of nodes) node.crash('killed')
-    this.track('calls without a quorum', this.#checkTimeouts(outageMs / 4))
+    this.track(
+      'calls without a quorum',
+      this.sleep(outageMs / 4).then(() => this.#checkTimeouts(outageMs / 4))
+    )
     this.track('a stale poll', this.#pollUntil(this.#sim.now + outageMs))
     await this.sleep(outageMs)
     for (const node of nodes) node.start()

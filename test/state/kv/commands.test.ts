@@ -7,6 +7,9 @@ import { ExpectedState, KvModelCluster } from '../../helpers/machine/kv-model-cl
 import { failureOf } from '../../helpers/time/any-order.ts'
 import { reportCases } from '../../tools/runner/property-cases.ts'
 
+// The drawn commands include mistakes of which the client warns, such as a reverse range with swapped bounds.
+t.capture(process, 'emitWarning', () => {})
+
 const runs = Number(process.env['FC_RUNS'] ?? 20)
 const totals = { flushes: 0, revisions: 0, events: 0 }
 
