@@ -13,7 +13,7 @@ t.test('behind a crowd, a call that lists its keys runs only once', async t => {
   const shop = db.sub('shop/', 'utf8')
   const earlier = Promise.all(upTo(600).map(() => shop.update('sold', plusOne)))
   const { backlogs } = contentionOf(db.internals.session)
-  while (backlogs.findFullPipelines(Buffer.from('shop/sold')) === undefined) await crowd.sim.rest(1)
+  while (backlogs.findFullPipelines(Buffer.from('shop/sold'), false) === undefined) await crowd.sim.rest(1)
   const runsOf = async (order: string, reads: readonly Key[]): Promise<number> => {
     let runs = 0
     await shop.transact(tx => (runs++, Promise.all([raise(tx, 'sold'), raise(tx, order)])), { reads })
