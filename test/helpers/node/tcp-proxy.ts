@@ -6,6 +6,8 @@ export class TcpProxy {
   readonly #sockets = new Set<net.Socket>()
   readonly #server: net.Server
   readonly #bytesPerMs: number
+  /** The ends of connections that the other side must not see before the thaw. */
+  readonly #heldEnds: (() => void)[] = []
   #frozen = false
 
   /** `bytesPerSecond`: the limit of each connection in each direction. */
@@ -32,6 +34,7 @@ export class TcpProxy {
   thaw(): void {
     this.#frozen = false
     for (const socket of this.#sockets) socket.resume()
+    for (const end of this.#heldEnds.splice(0)) end()
   }
 
   reset(): void {
@@ -47,7 +50,8 @@ export class TcpProxy {
     this.#sockets.add(from)
     if (this.#frozen) from.pause()
     from.setNoDelay()
-    from.on('error', () => to.destroy())
+    const forwardEnd = (end: () => void): void => void (this.#frozen ? this.#heldEnds.push(end) : end())
+    from.on('error', () => forwardEnd(() => to.destroy()))
     let resting = false
     from.on('data', bytes => {
       const restMs = bytes.length / this.#bytesPerMs
@@ -62,12 +66,10 @@ export class TcpProxy {
     to.on('drain', () => {
       if (!this.#frozen && !resting) from.resume()
     })
-    from.on('end', () => {
-      if (!this.#frozen) to.end()
-    })
+    from.on('end', () => forwardEnd(() => to.end()))
     from.on('close', () => {
       this.#sockets.delete(from)
-      to.destroySoon()
+      forwardEnd(() => to.destroySoon())
     })
   }
 }
