@@ -1,5 +1,6 @@
 // `undo --writes` in a simulated cluster, with jobs, locks, leases and earlier undos.
 import { t } from 'tap'
+import { op } from '../../lib/client/client.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { KeyTimeline } from '../../lib/undo/writes/key-timeline.ts'
 import { receiptKey } from '../../lib/undo/writes/receipt.ts'
@@ -129,6 +130,40 @@ t.test('reversing an undo brings no record back without its counter', async t =>
   t.match(await undo.run({ prefix: '', after: 3, until: end }), { undone: 2 })
   t.same(await values(), ['open'])
   t.match(await undo.run({ prefix: 'ids/', after: end }), { undone: 0, kept: [{ reason: 'counterInUse' }] })
+})
+
+t.test('the increment of an undo is kept if a later undo has put back a record from before the span', async t => {
+  const { sim, db, undo, revision, commit, values } = await startUndoTest()
+  await commit(op.put('ids/last', '1'), op.put('k/1', 'open'))
+  await sim.end(db.put('k/1', 'closed'))
+  await undo.run({ prefix: '', after: 1 })
+  const after = await revision()
+  await undo.run({ prefix: '', after: 3 })
+  const until = await revision()
+  await undo.run({ prefix: 'k/', after: 2, until: 3 })
+  t.match(await undo.run({ prefix: 'ids/', after, until }), { undone: 0, kept: [{ reason: 'counterInUse' }] })
+  t.same(await values(), ['open'])
+  t.equal((await sim.end(db.get('ids/last')))?.value, '1')
+})
+
+t.test('records from before the span keep no increment of the application', async t => {
+  const { sim, db, undo } = await startUndoTest()
+  for (const status of ['open', 'closed']) await sim.end(db.put('k/1', status))
+  await sim.end(db.increment('ids/last'))
+  await undo.run({ prefix: 'k/', after: 2, until: 3 })
+  t.match(await undo.run({ prefix: 'ids/', after: 3, until: 4 }), { undone: 1 })
+})
+
+t.test('the increment of an undo can be taken back once the puts behind it are', async t => {
+  const { sim, db, undo, revision } = await startUndoTest()
+  await sim.end(db.increment('ids/last'))
+  await undo.run({ prefix: '', after: 1 })
+  const after = await revision()
+  await undo.run({ prefix: '', after: 2 })
+  const until = await revision()
+  await sim.end(db.put('k/1', 'open'))
+  await undo.run({ prefix: 'k/', after: until })
+  t.match(await undo.run({ prefix: 'ids/', after, until }), { undone: 1 })
 })
 
 t.test('a receipt of an unknown format is refused', async t => {
