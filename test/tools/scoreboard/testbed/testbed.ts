@@ -165,7 +165,24 @@ export class Testbed {
     await db.close()
   }
 
-  processOf(client: Client): ProcessRun {
+  /** Returns a client that has not connected yet, in a process of its own. `connect` explains the place. */
+  createClient<Connection extends Client | MachineClient>(
+    place: string,
+    create: (caller: SimulatedCaller, endpoints: readonly string[]) => Connection
+  ): Connection {
+    const { nodes } = this.cluster
+    const region = place.toUpperCase()
+    const own = place === region ? null : this.nodeIn(region)
+    // The number of a caller decides whether it has a replica, and which one.
+    const number = 2 * nodes.length * (this.#processes.size + 1) + (own === null ? 0 : 2 * nodes.indexOf(own) + 1)
+    const caller = new SimulatedCaller(this.cluster, number)
+    this.regions.regionOf.set(caller.host, region)
+    const client = create(caller, own === null ? caller.endpoints : [own.parts.address])
+    this.#processes.set(client, caller.processRun)
+    return client
+  }
+
+  processOf(client: Client | MachineClient): ProcessRun {
     return this.#processes.get(client)!
   }
 
@@ -201,15 +218,7 @@ export class Testbed {
     place: string,
     create: (caller: SimulatedCaller, endpoints: readonly string[]) => Connection
   ): Promise<Connection> {
-    const { nodes } = this.cluster
-    const region = place.toUpperCase()
-    const own = place === region ? null : this.nodeIn(region)
-    // The number of a caller decides whether it has a replica, and which one.
-    const number = 2 * nodes.length * (this.#processes.size + 1) + (own === null ? 0 : 2 * nodes.indexOf(own) + 1)
-    const caller = new SimulatedCaller(this.cluster, number)
-    this.regions.regionOf.set(caller.host, region)
-    const client = create(caller, own === null ? caller.endpoints : [own.parts.address])
-    this.#processes.set(client, caller.processRun)
+    const client = this.createClient(place, create)
     await client.ready()
     await this.sleep(settlingMs)
     return client
