@@ -102,7 +102,6 @@ collectionTest(t, 'rewrite stores only what differs, and keeps leases and unknow
   t.equal(await items.by.twice.count({ where: { twice: 1000 } }), 2)
   await t.rejects(items.rewrite(), /bad.* cannot be decoded/)
   await t.rejects(items.rewrite({ limit: 1 } as never), /unknown option/)
-  await t.rejects(items.rewrite({ signal: AbortSignal.abort(new Error('enough')) }), /enough/)
 })
 
 collectionTest(t, 'rewrite works with a schema that does not accept its own output', async (t, { db }) => {

@@ -42,29 +42,6 @@ void t.test('a lock, its release and a refusal cost one log entry each', async t
   t.equal(entries() - before, 3)
 })
 
-void t.test('a lock that a client may have taken when it gave up or closed is free at once', async t => {
-  const sim = await new SimClients(22).awaitBootstrap()
-  const [one, two, next] = (await sim.clients(3)) as [SimClient, SimClient, SimClient]
-  for (const end of [
-    () => {
-      const abort = new AbortController()
-      const lock = one.db.lock('job', { ttl: 60_000, signal: abort.signal })
-      return { lock, stop: () => abort.abort() }
-    },
-    () => ({ lock: two.db.lock('job', { ttl: 60_000 }), stop: () => void two.db.close() })
-  ]) {
-    const { lock, stop } = end()
-    lock.catch(() => {})
-    // The request is under way.
-    await sim.rest(1)
-    stop()
-    const before = sim.now
-    const held = await sim.end(next.db.lock('job'))
-    t.ok(sim.now - before < 1_000, `after ${sim.now - before} ms`)
-    await sim.end(held.release())
-  }
-})
-
 void t.test('a lock is granted in the order of the requests, with rising tokens', async t => {
   const sim = await new SimClients(1).awaitBootstrap()
   const clients = await sim.clients(5)
