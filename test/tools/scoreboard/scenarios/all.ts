@@ -3,13 +3,14 @@ import type { Scenarios } from '../scenario.ts'
 import { calls } from './calls.ts'
 import { chains } from './chains.ts'
 import { contention } from './contention.ts'
+import { delays } from './delays.ts'
 import { failovers } from './failovers.ts'
 import { floods } from './floods.ts'
 import { indexes } from './indexes.ts'
 import { reads } from './reads.ts'
 import { tasks } from './tasks.ts'
 
-const groups = { calls, chains, contention, failovers, floods, indexes, reads, tasks }
+const groups = { calls, chains, contention, delays, failovers, floods, indexes, reads, tasks }
 
 export const scenarios: Scenarios = Object.fromEntries(
   Object.entries(groups).flatMap(([group, members]) =>
