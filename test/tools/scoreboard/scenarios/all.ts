@@ -9,8 +9,9 @@ import { floods } from './floods.ts'
 import { indexes } from './indexes.ts'
 import { reads } from './reads.ts'
 import { tasks } from './tasks.ts'
+import { work } from './work.ts'
 
-const groups = { calls, chains, contention, delays, failovers, floods, indexes, reads, tasks }
+const groups = { calls, chains, contention, delays, failovers, floods, indexes, reads, tasks, work }
 
 export const scenarios: Scenarios = Object.fromEntries(
   Object.entries(groups).flatMap(([group, members]) =>
