@@ -14,6 +14,7 @@ const parts = 32
 const records = 256
 const recordBytes = 16_000
 const bytesPerMsOfMbit = 125
+const thinLink = { nodes: 'A', roundTripMs: 100, bytesPerMs: 3 * bytesPerMsOfMbit }
 const fastLink = { nodes: 'A', roundTripMs: farMs, bytesPerMs: 1_000 * bytesPerMsOfMbit }
 
 const notesOf = (db: Client) =>
@@ -43,6 +44,26 @@ export const bulk: Scenarios = {
     const db = await testbed.connect('B')
     new Load(testbed).callers(parts, () => db.range({ prefix: 'empty/' }).toArray())
     return { 'round trips': cost((await testbed.timed(() => range(db))) / farMs) }
+  }),
+  'bulk-rush-of-ranges': onStore(thinLink, async testbed => {
+    const db = await testbed.connect('B')
+    await db.put('page', 'x'.repeat(20_000))
+    const rush = await new Load(testbed).arrivals(55, 12_000, () => db.range({ prefix: 'page' }).toArray())
+    return {
+      'ranges a second': achieved((1_000 * rush.served.length) / rush.elapsedMs, thinLink.bytesPerMs / 20),
+      'longest wait, ms': duration(rush.waitMs(1))
+    }
+  }),
+  'bulk-range-beside-64-large-ones': onStore(thinLink, async testbed => {
+    const db = await testbed.connect('B')
+    await concurrently(2, at => db.put(`pages/${at}`, 'x'.repeat(100_000)))
+    const [early, late] = [new Load(testbed), new Load(testbed)]
+    const read = () => db.range({ prefix: 'pages/' }).toArray()
+    await Promise.all([concurrently(100, () => early.make(read)), late.arrivals(0.2, 40_000, read)])
+    return {
+      'failures of 100 concurrent ranges': incidents(early.errors.length, 0),
+      'failures of 8 later ranges': incidents(late.errors.length, 0)
+    }
   }),
   'bulk-range-beside-idle-loops': onStore({ nodes: 'A', roundTripMs: 20 }, async testbed => {
     await fill(testbed, 100)
@@ -88,8 +109,8 @@ function getsOfOneTick(callers: number, bytes: number): Scenario {
 }
 
 function onThinLink(read: Read): Scenario {
-  const bytesPerMs = 3 * bytesPerMsOfMbit
-  return onStore({ nodes: 'A', roundTripMs: 100, bytesPerMs }, async testbed => {
+  const { bytesPerMs } = thinLink
+  return onStore(thinLink, async testbed => {
     const measure = async (calls: number) => {
       const db = await testbed.connect('B')
       const gets = new Load(testbed).callers(1, () => db.get('small'), 100)
