@@ -20,7 +20,9 @@ export type KeyEffect =
   | 'read-range'
   /** It has the effects of its operations. */
   | 'nested'
-  /** It names no key. It may still change some, as the end of a lease does. */
+  /** It deletes the keys of the lease that it names. */
+  | 'end-lease'
+  /** It names no key, and changes none. */
   | 'none'
 
 const effects = {
@@ -37,7 +39,7 @@ const effects = {
   compact: 'none',
   grant: 'none',
   renew: 'none',
-  revoke: 'none',
+  revoke: 'end-lease',
   auth: 'none',
   quota: 'none',
   declareIndex: 'none',
