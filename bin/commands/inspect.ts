@@ -1,13 +1,18 @@
 // `stretto inspect DIR`: shows the content of a stopped node's data directory and checks all of it for corruption.
 import type { Command } from 'commander'
+import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import { formatSize } from '../../lib/base/text/size-text.ts'
 import type { Inspection } from '../../lib/offline/inspect.ts'
 import { addOutputOption, type OfflineOptions, runOffline } from '../support/options/offline-options.ts'
 import { formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
 import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
+type InspectOptions = OfflineOptions & { readonly entries?: boolean }
+
 export function inspect(command: Command): void {
   command.argument('<directory>', 'data directory of a stopped node')
+  command.argument('[indexes]', 'with --entries: FROM or FROM..TO, both inclusive (default: the whole log)')
+  command.option('--entries', 'print a line for each log entry, without values; keys can be secret')
   addOutputOption(command)
   command.addHelpText(
     'after',
@@ -17,7 +22,12 @@ Reads and checks all data and changes nothing. Exit code 0: no corruption; 1: co
   command.action(runInspect)
 }
 
-async function runInspect(directory: string, options: OfflineOptions): Promise<void> {
+async function runInspect(directory: string, indexes: string | undefined, options: InspectOptions): Promise<void> {
+  if (options.entries) {
+    const { printLog } = await import('../support/output/print-log.ts')
+    return runOffline(() => printLog(directory, indexes, outputOf(options)))
+  }
+  if (indexes !== undefined) throw new UsageError(`too many arguments: '${indexes}' requires --entries`)
   const { inspectDirectory } = await import('../../lib/offline/inspect.ts')
   const inspection = await runOffline(() => inspectDirectory(directory))
   if (outputOf(options) === 'json') printJson(inspection)

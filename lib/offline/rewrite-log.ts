@@ -22,14 +22,14 @@ export type TakeBlocks = (blocks: readonly Block[]) => Promise<void>
 
 /**
  * Calls `take` with the blocks of the checked log above its base, in order and in batches; each block is read and
- * verified.
+ * verified. `first` and `last` limit that to the blocks with these indexes.
  * @throws StrettoError CORRUPT
  */
-export function forEachBlockBatch(log: LogCheck, take: TakeBlocks): Promise<void> {
+export function forEachBlockBatch(log: LogCheck, take: TakeBlocks, first = 1, last = Infinity): Promise<void> {
   const { blockIndex } = log.recovered!
   return withLogDatabase(log.copy, async level => {
     const upTo = blockIndex.tail.index
-    for (let from = blockIndex.start.index + 1; from <= upTo; ) {
+    for (let from = Math.max(first, blockIndex.start.index + 1); from <= Math.min(last, upTo); ) {
       const range = { from, upTo, bytesMax: pageBytesMax }
       const blocks = (await toPromise<VerifyBlocks>(done => readBlocks(level, blockIndex, range, done)))()
       if (isError(blocks)) throw blocks
