@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import { formatSize } from '../../lib/base/text/size-text.ts'
 import type { Inspection } from '../../lib/offline/inspect.ts'
+import { unknownLogId } from '../../lib/raft/types.ts'
 import { addOutputOption, type OfflineOptions, runOffline } from '../support/options/offline-options.ts'
 import { formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
 import { CommandError, exitCode } from '../support/process/exit-code.ts'
@@ -32,10 +33,8 @@ async function runInspect(directory: string, indexes: string | undefined, option
   const inspection = await runOffline(() => inspectDirectory(directory))
   if (outputOf(options) === 'json') printJson(inspection)
   else await printInspection(inspection)
-  if (!inspection.sound) {
-    const { length } = inspection.findings
-    throw new CommandError(exitCode.failed, `${length} finding${length === 1 ? '' : 's'} in ${directory}`)
-  }
+  if (!inspection.sound)
+    throw new CommandError(exitCode.failed, `${counted(inspection.findings.length, 'finding')} in ${directory}`)
 }
 
 async function printInspection(inspection: Inspection): Promise<void> {
@@ -57,26 +56,41 @@ function conclusionOf({ sound, needsRepair, directory }: Inspection): string {
 
 function rowsOf({ id, incarnation, clusterId, boot, term, vote, mark, base, log, state, trusted }: Inspection) {
   const rows: [string, string][] = [
-    ['node', id === null ? 'unknown' : `${id}, incarnation ${incarnation}, boot ${boot}`],
+    ['node', id === null ? 'unknown' : `${id}, incarnation ${incarnation}, started ${counted(boot!, 'time')}`],
     ['cluster', clusterId ?? 'none'],
     ['vote', term === null ? 'unknown' : `term ${term}, ${vote === null ? 'no vote' : `voted for ${vote}`}`],
-    ['acknowledged', mark === null ? 'unknown' : `${mark.index}@${mark.term}`]
+    ['acknowledged', mark === null || mark.index === unknownLogId.index ? 'unknown' : upTo(mark.index, mark.term)]
   ]
   if (base !== null) {
-    const version = `machine version ${base.machineVersion}`
-    rows.push(['base', `${base.index}@${base.term}, state ${base.state}, ${version}`])
+    const version = base.index === 0 ? '' : `, at machine version ${base.machineVersion}`
+    rows.push(['compacted', upTo(base.index, base.term) + version])
   }
   if (log !== null) {
-    const range = log.blocks === 0 ? 'empty' : `${log.firstIndex} to ${log.lastIndex}@${log.lastTerm}`
-    rows.push(['log', `${range}, ${log.blocks} blocks, ${formatSize(log.bytes)}`])
+    const range = log.blocks === 0 ? 'empty' : `from index ${log.firstIndex} ${upTo(log.lastIndex, log.lastTerm)}`
+    rows.push(['log', `${range}, ${formatSize(log.bytes)} in ${counted(log.blocks, 'block')}`])
   }
   if (state !== null) {
-    const applied = state.appliedIndex === null ? 'unknown' : `${state.appliedIndex}@${state.appliedTerm}`
-    const sessions = `${state.sessions} sessions, ${formatSize(state.bytes)}`
-    rows.push(['state', `${state.folder}, applied ${applied}, revision ${state.revision}, ${sessions}`])
-    const kinds = Object.entries(state.rows).map(([kind, count]) => `${count} ${kind}`)
-    if (kinds.length > 0) rows.push(['rows', kinds.join(', ')])
+    const sessions = counted(state.sessions, 'client session')
+    rows.push(['applied', state.appliedIndex === null ? 'unknown' : upTo(state.appliedIndex, state.appliedTerm!)])
+    rows.push(['state', `${formatSize(state.bytes)} in ${state.folder}/, revision ${state.revision}, ${sessions}`])
+    if (Object.keys(state.rows).length > 0) rows.push(['data', dataText(state)])
   }
-  rows.push(['trusted', trusted ? 'yes' : 'no'])
+  rows.push(['trusted', trusted ? 'yes: the log has every acknowledged entry' : 'no: the log may be incomplete'])
   return rows
+}
+
+/** The number of the other rows says nothing about a user's data: all indexes, for example, share one row. */
+function dataText({ kind, rows }: NonNullable<Inspection['state']>): string {
+  const { entries = 0, leases = 0, ...others } = rows
+  const internal = Object.values(others).reduce((sum, count) => sum + count, 0)
+  const own = kind === 'key-value' ? `${counted(entries, 'key')}, ${counted(leases, 'lease')}` : counted(entries, 'row')
+  return `${own}, and ${counted(internal, 'internal row')} for history and bookkeeping`
+}
+
+function upTo(index: number, term: number): string {
+  return index === 0 ? 'nothing' : `up to index ${index} (term ${term})`
+}
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
