@@ -185,6 +185,50 @@ t.test('the number of entries is limited as well', async t => {
   t.equal(harness.log.base.index, 12, 'three quarters of them are left, in whole blocks')
 })
 
+t.test('a compaction waits for the sweep of the log, and follows it without another flush', async t => {
+  const reasons: Record<string, [cause: (harness: Harness) => void, base: Index]> = {
+    'the limit': [harness => harness.append(10), 45],
+    'a limit that a full disk has lowered': [harness => (harness.limits.logBytesMax = 8 * blockBytes), 42],
+    'a shorter history': [harness => (harness.released = 30), 30]
+  }
+  for (const [reason, [cause, base]] of Object.entries(reasons)) {
+    const harness = new Harness()
+    harness.append(20)
+    harness.flushed(60)
+    harness.log.isSweeping = true
+    cause(harness)
+    harness.flushed(60)
+    harness.compaction.compactIfDue()
+    harness.time.run(10)
+    t.equal(harness.log.base.index, 0, reason)
+    harness.log.isSweeping = false
+    harness.compaction.compactIfDue()
+    harness.time.run(10)
+    t.equal(harness.log.base.index, base, reason)
+  }
+})
+
+t.test('neither an erasure nor the removal of a corrupt block waits for the sweep', async t => {
+  const harness = new Harness()
+  harness.append(10)
+  harness.applied = { term: 1, index: 30 }
+  harness.flushed(30)
+  harness.log.isSweeping = true
+  harness.compaction.removeCorruptBlock(new Error('corrupt'), 6, () => {})
+  harness.time.run(10)
+  t.equal(harness.log.base.index, 6)
+  harness.backedUpTo = 12
+  t.equal(harness.compaction.release(18), 'backup')
+  harness.flushed(30)
+  t.equal(harness.log.base.index, 6, 'an erasure that cannot proceed does not end the pause')
+  harness.backedUpTo = 30
+  harness.flushed(30)
+  t.equal(harness.log.base.index, 18)
+  harness.released = 30
+  harness.flushed(30)
+  t.equal(harness.log.base.index, 18, 'the pause holds again afterwards')
+})
+
 t.test('a lower limit takes effect at once', async t => {
   const harness = new Harness()
   harness.append(20)
