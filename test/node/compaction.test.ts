@@ -208,6 +208,18 @@ t.test('a compaction waits for the sweep of the log, and follows it without anot
   }
 })
 
+t.test('a follower that lags by less than twice the limit needs no snapshot after a slow sweep', async t => {
+  const harness = new Harness()
+  harness.append(70)
+  harness.match = 3 * 30
+  harness.flushed(3 * 70)
+  t.equal(harness.log.base.index, harness.match)
+  harness.append(1)
+  harness.match = 3 * 30
+  harness.flushed(3 * 71)
+  t.equal(harness.log.bytes, 15 * blockBytes, 'one that lags further does')
+})
+
 t.test('neither an erasure nor the removal of a corrupt block waits for the sweep', async t => {
   const harness = new Harness()
   harness.append(10)
@@ -275,7 +287,9 @@ t.test('compaction never removes unflushed or needed entries, and keeps the limi
         const before = { index: log.base.index, bytes: log.bytes }
         harness.flushed(flushed)
         const { index } = log.base
-        const needed = before.bytes > 2 * logBytesMax ? Number.POSITIVE_INFINITY : harness.match
+        const lagBytes = Math.ceil((tail - harness.match) / 3) * blockBytes
+        const isTooFar = before.bytes > 2 * logBytesMax && lagBytes > 2 * logBytesMax
+        const needed = isTooFar ? Number.POSITIVE_INFINITY : harness.match
         const limit = Math.min(flushed, harness.pin, needed)
         if (index > before.index && index > limit) return false
         if (index < before.index || index % 3 !== 0) return false
