@@ -1,5 +1,5 @@
 // Log compaction on the real LevelDB, whose `compactRange` repeats level 0 for as long as a table there overlaps its
-// range. Whether such tables arrive in time depends on the machine, so these tests hold the sweep and look at the tables.
+// range. Whether such tables arrive in time is a matter of chance, so these tests hold the sweep and read the tables.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
