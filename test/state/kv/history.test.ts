@@ -31,6 +31,7 @@ type Act =
   | { readonly act: 'order'; readonly at: number }
   | { readonly act: 'flush' | 'begin' | 'crash' | 'pass' | 'settle' | 'space' }
   | { readonly act: 'read'; readonly at: number; readonly key: number; readonly flags: number }
+  | { readonly act: 'long get'; readonly meanwhile: readonly Act[] }
   | {
       readonly act: 'changes'
       readonly from: number
@@ -46,10 +47,13 @@ const applied = fc.record({
     { minLength: 1, maxLength: 4 }
   )
 })
+const flushed = fc.record({ act: fc.constantFrom('flush' as const, 'flush' as const, 'begin' as const) })
+const meanwhile = fc.array(fc.oneof(applied, flushed), { maxLength: 12, size: 'max' })
 const share = fc.nat({ max: 1000 })
 const actArbitrary: fc.Arbitrary<Act> = fc.oneof(
   { weight: 8, arbitrary: applied },
-  { weight: 3, arbitrary: fc.record({ act: fc.constantFrom('flush' as const, 'flush' as const, 'begin' as const) }) },
+  { weight: 3, arbitrary: flushed },
+  { weight: 1, arbitrary: fc.record({ act: fc.constant('long get' as const), meanwhile }) },
   { weight: 2, arbitrary: fc.record({ act: fc.constantFrom('crash' as const, 'pass' as const, 'settle' as const) }) },
   { weight: 1, arbitrary: fc.record({ act: fc.constant('space' as const) }) },
   { weight: 2, arbitrary: fc.record({ act: fc.constant('cut' as const), at: share }) },
@@ -121,6 +125,35 @@ function read(story: HistoryHarness, at: number, key: number, flags: number): vo
   )
 }
 
+/** Gets more keys than fit into one slice. The second slice waits for `meanwhile`, as behind other long reads. */
+function getInSlices(story: HistoryHarness, meanwhile: readonly Act[]): void {
+  const names = Array.from({ length: 40 }, (_, at) => keys[at % keys.length]!)
+  const gets = names.map(name => packReadRequest({ op: 'get', key: bytes(name), atRevision: 0 }))
+  const { defer } = story.env
+  const slices: (() => void)[] = []
+  let answer: MsgpackValue[] = []
+  story.settle()
+  story.env.defer = slice => void slices.push(slice)
+  story.msPerLook = 1
+  story.machine.query(pack(gets), (error, packed) => {
+    assert.ifError(error)
+    answer = unpack(packed) as MsgpackValue[]
+  })
+  slices.shift()!()
+  story.msPerLook = 0
+  story.env.defer = defer
+  for (const act of meanwhile) perform(story, act)
+  assert.equal(answer.length, 0, 'the get waits for its second slice')
+  for (const slice of slices) slice()
+  story.harness.time.until(() => answer.length > 0)
+  const { revision } = story.model
+  assert.equal(answer[0], revision)
+  assert.deepEqual(
+    answer.slice(1).map(plain),
+    names.map(name => story.model.get(name, revision))
+  )
+}
+
 function walk(story: HistoryHarness, from: number, to: number, flags: number, bytesMax: number): void {
   const after = between(story, from)
   const upTo = Math.max(after, between(story, to))
@@ -182,6 +215,8 @@ function perform(story: HistoryHarness, act: Act): void {
       return
     case 'read':
       return read(story, act.at, act.key, act.flags)
+    case 'long get':
+      return getInSlices(story, act.meanwhile)
     case 'changes':
       return walk(story, act.from, act.to, act.flags, act.bytes)
   }

@@ -1,7 +1,7 @@
 // What the store saves for large values: reads from disk, and copies into the cache and into the history.
 import { t } from 'tap'
 import { packWatch, readChanges } from '../../../lib/protocol/kv/watches.ts'
-import { type MsgpackValue, pack, unpack } from '../../../lib/protocol/msgpack.ts'
+import { pack, unpack } from '../../../lib/protocol/msgpack.ts'
 import { StateTable } from '../../../lib/state/kv/table/state-table.ts'
 import { HistoryHarness } from '../../helpers/machine/kv-history-model.ts'
 import { packReadRequest } from '../../helpers/machine/pack-read-request.ts'
@@ -97,33 +97,6 @@ t.test('the bytes that are reserved before an answer belong to no other answer',
     before
   )
 })
-
-for (const flushes of [false, true]) {
-  t.test(`a long query sees a write to a key that it has loaded${flushes ? ', also after a flush' : ''}`, async t => {
-    const story = withFullCache()
-    const gets = manyKeys.map(key => packReadRequest({ op: 'get', key: bytes(key), atRevision: 0 }))
-    const { defer } = story.env
-    const loads = t.capture(StateTable.prototype, 'load', StateTable.prototype.load)
-    let nextTurn: (() => void) | undefined
-    let answer: MsgpackValue[] = []
-    story.env.defer = callback =>
-      nextTurn === undefined && loads().length > 0 ? (nextTurn = callback) : defer(callback)
-    story.msPerLook = 4
-    story.machine.query(pack(gets), (_, packed) => (answer = unpack(packed) as MsgpackValue[]))
-    story.settle()
-    t.same(answer, [], 'the query waits for its second turn')
-    story.apply([put('key0', large('new')), del('key1')])
-    if (flushes) story.flush()
-    nextTurn!()
-    story.settle()
-    const { revision } = story.model
-    t.equal(answer[0], revision)
-    t.same(
-      answer.slice(1).map(plain),
-      manyKeys.map(key => story.model.get(key, revision))
-    )
-  })
-}
 
 const hotKeys = Array.from({ length: 10 }, (_, at) => `hot${at}`)
 

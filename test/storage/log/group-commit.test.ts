@@ -28,7 +28,7 @@ const changeArbitrary: fc.Arbitrary<Change> = fc.record({
 
 /** Makes changes without waiting for them, and records the expected content after each. */
 class Writer {
-  readonly states: { readonly hardState: HardState; readonly bounds: readonly number[]; readonly isIntact: boolean }[] =
+  readonly states: { readonly hardState: HardState; readonly chains: readonly number[]; readonly isIntact: boolean }[] =
     []
   /** The position in `states` of the last change that the log has reported as durable. */
   reported = 0
@@ -47,6 +47,14 @@ class Writer {
 
   get isIdle(): boolean {
     return this.reported === this.states.length - 1
+  }
+
+  /** The disk may still have the block that one replaces, so a read has to find it in memory until it is durable. */
+  checkUnwrittenBlocks(): void {
+    const { chains } = this.states[this.reported]!
+    for (const end of this.#ends.slice(1).filter(({ chain }) => !chains.includes(chain))) {
+      assert.deepEqual(this.#log.readCached(end.index, 1)?.map(endOf), [end])
+    }
   }
 
   make({ kind, removed, appended, completes }: Change): void {
@@ -76,7 +84,7 @@ class Writer {
     const position = this.states.length
     this.states.push({
       hardState: this.#hardState,
-      bounds: [this.#ends[0]!.chain, this.#ends.at(-1)!.chain],
+      chains: this.#ends.map(({ chain }) => chain),
       isIntact: this.#isIntact
     })
     return error => {
@@ -93,7 +101,7 @@ function checkDurableContent({ disk }: SimDiskHarness, { states, reported }: Wri
   const { base, tail, restored, warnings } = copy.openLog().opened
   if (states[reported]!.isIntact) assert.deepEqual(warnings, [])
   const allowed = states.slice(reported).filter(({ isIntact }) => isIntact || !restored.logIntact)
-  const position = allowed.findIndex(({ bounds }) => isDeepStrictEqual(bounds, [base.chain, tail.chain]))
+  const position = allowed.findIndex(({ chains }) => chains[0] === base.chain && chains.at(-1) === tail.chain)
   assert.ok(position >= 0, 'the blocks are those of the last reported change, or of a later one')
   const isCurrent = allowed.slice(position).some(({ hardState }) => isDeepStrictEqual(hardState, restored.hardState))
   assert.ok(isCurrent, 'term and vote are at least as recent as the blocks')
@@ -120,6 +128,7 @@ t.test('each reported term, vote and block survives a power failure at any momen
       for (const change of burst) writer.make(change)
       harness.time.until(() => {
         checkDurableContent(harness, writer)
+        writer.checkUnwrittenBlocks()
         return writer.isIdle
       })
       assert.ok(writer.isIdle, 'every change is reported')
