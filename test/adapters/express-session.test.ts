@@ -196,12 +196,15 @@ t.test('a cookie with a date and no maxAge, as @fastify/session has them, ends a
   t.equal(await get('a'), null)
 })
 
-t.test('a failure that no callback receives becomes a warning', async t => {
+t.test('a failure that no callback receives becomes a warning, which quotes no session', async t => {
   const [db] = await startClients(t, 1)
+  const nextWarning = () => new Promise(resolve => t.capture(process, 'emitWarning', resolve))
+  await db!.put('sessions/a', 'hunter2')
+  new SessionStore(db!).touch('a', { cookie: {} } as never)
+  t.equal(await nextWarning(), 'the session store has failed: the stored session is not JSON')
   await db!.close()
-  const warned = new Promise(resolve => t.capture(process, 'emitWarning', resolve))
   new SessionStore(db!).destroy('a')
-  t.match(await warned, /^the session store has failed: /)
+  t.match(await nextWarning(), /^the session store has failed: .*closed/)
 })
 
 t.test('compareAndSet replaces only the generation that a request of Fastify has read', async t => {

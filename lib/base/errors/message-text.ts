@@ -6,6 +6,9 @@ export const quotedLengthMax = 80
 /** Longer texts of errors are truncated where a message repeats them. */
 const reasonLengthMax = 1000
 
+/** Characters that control a terminal, end a line, or change the direction of the text around them. */
+export const terminalControl = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu
+
 /** The first `lengthMax` characters of a text, followed by dots if there are more. */
 export function shorten(text: string, lengthMax = reasonLengthMax): string {
   return text.length > lengthMax ? `${text.slice(0, lengthMax)}...` : text
@@ -18,8 +21,7 @@ export function quote(text: string): string {
 
 /** Like `quote`, for a stored key that the reader has to look up. */
 export function quoteWhole(text: string): string {
-  // oxlint-disable-next-line no-control-regex -- replaces control characters
-  return `'${text.replaceAll(/[\u0000-\u001f\u007f]/g, '?')}'`
+  return `'${text.replaceAll(terminalControl, '?')}'`
 }
 
 /** Paths and addresses are longer than keys, and an operator needs them whole. */

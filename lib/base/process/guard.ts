@@ -4,6 +4,7 @@
 // function wherever the result is ignored, so both ways are always handled, and in the same manner.
 import { isError } from '../errors/errors.ts'
 import { stringOfThrown } from '../errors/message-text.ts'
+import { printable } from '../errors/printable.ts'
 
 /** Receives what a function has thrown, or the reason of its rejection. It must not fail itself. */
 type FailureReport = (error: unknown) => void
@@ -33,7 +34,7 @@ export function printFailureOf(name: string): FailureReport {
   // The application may have replaced the console, too. There is nowhere left to report that to.
   return error =>
     callGuarded(
-      () => console.error('%s', `stretto: ${name} has failed:`, error),
+      () => console.error('%s', `stretto: ${name} has failed:`, printable(error)),
       () => {}
     )
 }

@@ -1,13 +1,11 @@
 // Refuses values with unintended characters, which env files, word processors and shells add to paths and passwords.
+import { terminalControl } from '../errors/message-text.ts'
 import type { TextPart } from '../errors/option-text.ts'
 import { usageError } from '../errors/usage-error.ts'
 
 /** Characters that control a terminal, end a line or change the direction of text. */
 // oxlint-disable-next-line no-control-regex -- matches control characters on purpose
 const controlCharacter = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/
-
-/** What must not reach a terminal as it is: also marks that turn the words around them. */
-export const terminalControl = new RegExp(`${controlCharacter.source}|[\\u061c\\u200e\\u200f]`, 'g')
 
 /**
  * Escapes control characters and direction marks, so that untrusted text cannot control a terminal

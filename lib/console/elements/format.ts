@@ -1,6 +1,7 @@
 // Formats values for people.
 
-import { formatText, terminalControl } from '../../base/text/pasted-value.ts'
+import { terminalControl } from '../../base/errors/message-text.ts'
+import { formatText } from '../../base/text/pasted-value.ts'
 import { formatSize } from '../../base/text/size-text.ts'
 
 export function formatNumber(value: number): string {
