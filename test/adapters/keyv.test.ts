@@ -1,12 +1,18 @@
-// The storage adapter with Keyv.
-import { Keyv } from 'keyv'
+// The storage adapter with Keyv 5, or with Keyv 6 where that is installed.
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { KeyvStore } from '../../lib/adapters/keyv/keyv.ts'
 import { connect } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
+import { hasKeyv6, Keyv, Keyv5, needsKeyv6 } from '../helpers/adapters/keyv-releases.ts'
 import { startClients } from '../helpers/client/single-node-store.ts'
 import { until } from '../helpers/time/awaited.ts'
+
+async function entriesOf(keyv: InstanceType<typeof Keyv>): Promise<unknown[]> {
+  const entries: unknown[] = []
+  for await (const entry of keyv.iterator!(undefined)) entries.push(entry)
+  return entries
+}
 
 t.test('values are shared, expire, and belong to a namespace', async t => {
   const [one, other] = await startClients(t, 2)
@@ -29,9 +35,7 @@ t.test('values are shared, expire, and belong to a namespace', async t => {
     { key: 'bob', value: 2 }
   ])
   t.same(await users.get(['bob', 'eve', 'ada']), [2, undefined, 1])
-  const found: unknown[] = []
-  for await (const entry of users.iterator!(undefined)) found.push(entry)
-  t.same(found, [
+  t.same(await entriesOf(users), [
     ['ada', 1],
     ['bob', 2]
   ])
@@ -51,33 +55,48 @@ t.test('a failed read is reported as an error event', async t => {
   await db!.close()
   t.equal(await keyv.get('key'), undefined)
   t.match(errors, [{ code: 'STOPPED' }])
-  await t.rejects(keyv.get(['key', 'other']), { code: 'STOPPED' })
+  if (hasKeyv6) t.strictSame(await keyv.get(['key', 'other']), [undefined, undefined])
+  else await t.rejects(keyv.get(['key', 'other']), { code: 'STOPPED' })
 })
 
-t.test('entries of Keyv 5 stay after an upgrade to Keyv 6', async t => {
+t.test('without a listener, Keyv 6 rejects a failed read, and nothing is printed', needsKeyv6, async t => {
   const [db] = await startClients(t, 1)
+  const keyv = new Keyv({ store: new KeyvStore(db!) })
+  const printed = t.capture(console, 'error', () => {})
+  await db!.close()
+  for (const read of [() => keyv.get('key'), () => keyv.get(['key', 'other']), () => keyv.has('key')])
+    await t.rejects(read(), { code: 'STOPPED' })
+  t.strictSame(printed(), [])
+})
+
+t.test('without a namespace, Keyv 6 clears its prefix in one write', needsKeyv6, async t => {
+  const [db] = await startClients(t, 1)
+  const pages = new Keyv({ store: new KeyvStore(db!, { prefix: 'pages/' }), ttl: 600_000 })
+  await Promise.all(Array.from({ length: 100 }, (_, at) => pages.set(`page${at}`, at)))
+  const { revision } = await db!.put('users/ada', 'stays')
+  await pages.clear()
+  t.strictSame(await entriesOf(pages), [])
+  t.match(await db!.read('users/ada'), { revision: revision + 1, entry: { value: 'stays' } })
+})
+
+t.test('entries of Keyv 5 stay after an upgrade to Keyv 6', needsKeyv6, async t => {
+  const [db] = await startClients(t, 1)
+  const formerPages = new Keyv5({ store: new KeyvStore(db!), namespace: 'pages' })
+  await formerPages.set('home', 1)
+  await formerPages.set('news', 2)
+  await new Keyv5({ store: new KeyvStore(db!) }).set('home', 3)
   const pages = new Keyv({ store: new KeyvStore(db!), namespace: 'pages' })
   const others = new Keyv({ store: new KeyvStore(db!) })
-  await pages.set('home', 1)
-  await pages.set('news', 2)
-  await others.set('home', 3)
-  // Keyv 6 sets no namespace, and separates it from the key by two colons.
-  const store = new KeyvStore(db!)
-  const namesOf = async (namespace?: string): Promise<string[]> => {
-    const names: string[] = []
-    for await (const [name] of store.iterator(namespace)) names.push(name)
-    return names
-  }
-  t.same(await store.getMany(['pages::home', 'pages::away', 'home']), ['{"value":1}', undefined, '{"value":3}'])
-  t.same(await namesOf('pages'), ['pages::home', 'pages::news'])
-  t.same(await namesOf(), ['home', 'pages:home', 'pages:news'])
-  await store.set('pages::home', 'new')
-  t.equal(await store.get('pages::home'), 'new')
-  t.equal(await store.delete('pages::home'), true)
-  t.equal(await store.get('pages::home'), undefined, 'the old entry does not come back')
-  t.equal(await store.delete('pages::news'), true)
-  t.equal(await store.delete('pages::news'), false)
-  t.same(await namesOf(), ['home'])
+  t.strictSame([...(await pages.get(['home', 'away'])), await others.get('home')], [1, undefined, 3])
+  t.strictSame(await entriesOf(pages), Object.entries({ home: 1, news: 2 }))
+  t.strictSame(await entriesOf(others), Object.entries({ home: 3, 'pages:home': 1, 'pages:news': 2 }))
+  await pages.set('home', 'new')
+  t.equal(await pages.get('home'), 'new')
+  t.equal(await pages.delete('home'), true)
+  t.equal(await pages.get('home'), undefined, 'the old entry does not come back')
+  t.equal(await pages.delete('news'), true)
+  t.equal(await pages.delete('news'), false)
+  t.strictSame(await entriesOf(others), [['home', 3]])
 })
 
 t.test('only the first calls wait for a cluster that is away', async t => {
@@ -107,46 +126,53 @@ t.test('only the first calls wait for a cluster that is away', async t => {
   t.equal(await store.get('key'), 'value')
 })
 
-t.test('namespaces of Keyv 6 do not meet those that begin with them', async t => {
+t.test('namespaces of Keyv 6 do not meet those that begin with them', needsKeyv6, async t => {
   const [db] = await startClients(t, 1)
   const store = new KeyvStore(db!)
-  const names = ['a::x', 'a:b::x', 'a:::x', 'x']
-  for (const name of names) await store.set(name, JSON.stringify({ value: name }))
-  await new Keyv({ store: new KeyvStore(db!), namespace: 'a:b' }).set('y', 'of Keyv 5')
-  t.same(
-    await store.getMany([...names, 'a::b:y', 'a:b::y']),
-    [...names, undefined, 'of Keyv 5'].map(value => value && JSON.stringify({ value }))
-  )
-  const listed: string[] = []
-  for await (const [name] of store.iterator('a')) listed.push(name)
-  t.same(listed, ['a:::x', 'a::x'])
+  const [a, ab, none] = [
+    new Keyv({ store, namespace: 'a' }),
+    new Keyv({ store, namespace: 'a:b' }),
+    new Keyv({ store })
+  ]
+  await Promise.all([a.set('x', 1), a.set(':x', 2), ab.set('x', 3), none.set('x', 4)])
+  await new Keyv5({ store: new KeyvStore(db!), namespace: 'a:b' }).set('y', 5)
+  t.strictSame(await a.get(['x', ':x', 'b:y']), [1, 2, undefined])
+  t.strictSame(await ab.get(['x', 'y']), [3, 5])
+  t.equal(await none.get('x'), 4)
+  t.strictSame(await entriesOf(a), Object.entries({ ':x': 2, x: 1 }))
 })
 
-t.test('a store object that two namespaces share keeps their entries apart, and refuses to clear', async t => {
-  const [db] = await startClients(t, 1)
-  const store = new KeyvStore(db!)
-  const [pages, users] = ['pages', 'users'].map(namespace => new Keyv({ store, namespace, throwOnErrors: true }))
-  await pages!.set('key', 'page')
-  await users!.set('key', 'user')
-  const warnings = t.capture(process, 'emitWarning', () => {})
-  await t.rejects(pages!.clear(), { code: 'BAD_REQUEST', message: /'pages', 'users' share one KeyvStore/ })
-  t.equal(warnings().length, 1)
-  const alone = new Keyv({ store: new KeyvStore(db!), namespace: 'users' })
-  t.equal(await alone.get('key'), 'user')
-  alone.namespace = 'pages'
-  t.equal(await alone.get('key'), 'page')
-  await alone.clear()
-  t.same([await pages!.get('key'), await users!.get('key')], [undefined, 'user'])
-})
+t.test(
+  'a store object that two namespaces of Keyv 5 share keeps their entries apart, and refuses to clear',
+  async t => {
+    const [db] = await startClients(t, 1)
+    const store = new KeyvStore(db!)
+    const [pages, users] = ['pages', 'users'].map(namespace => new Keyv5({ store, namespace, throwOnErrors: true }))
+    await pages!.set('key', 'page')
+    await users!.set('key', 'user')
+    const warnings = t.capture(process, 'emitWarning', () => {})
+    await t.rejects(pages!.clear(), { code: 'BAD_REQUEST', message: /'pages', 'users' share one KeyvStore/ })
+    t.equal(warnings().length, 1)
+    const alone = new Keyv5({ store: new KeyvStore(db!), namespace: 'users' })
+    t.equal(await alone.get('key'), 'user')
+    alone.namespace = 'pages'
+    t.equal(await alone.get('key'), 'page')
+    await alone.clear()
+    t.same([await pages!.get('key'), await users!.get('key')], [undefined, 'user'])
+  }
+)
 
 t.test('values of a custom serializer are stored as they are', async t => {
   const [db] = await startClients(t, 1)
   const serialize = ({ value }: { readonly value?: unknown }): string => `<${String(value)}>`
   const deserialize = (text: string) => ({ value: text.slice(1, -1) as never })
-  const keyv = new Keyv({ store: new KeyvStore(db!), serialize, deserialize })
+  const options = hasKeyv6
+    ? { serialization: { stringify: serialize, parse: deserialize } }
+    : { serialize, deserialize }
+  const keyv = new Keyv({ store: new KeyvStore(db!), ...options })
   for (const value of ['first', 'second']) await keyv.set('key', value)
   t.equal(await keyv.get('key'), 'second')
-  t.match(await db!.get('keyv/keyv:key'), { value: '<second>' })
+  t.match(await db!.get(hasKeyv6 ? 'keyv/key' : 'keyv/keyv:key'), { value: '<second>' })
   t.equal(await keyv.delete('key'), true)
 })
 

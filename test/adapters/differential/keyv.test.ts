@@ -1,13 +1,13 @@
 // Random calls of Keyv have the same results with a Map for each namespace as with KeyvStore in several processes.
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { Keyv } from 'keyv'
 import { t } from 'tap'
 import { KeyvStore } from '../../../lib/adapters/keyv/keyv.ts'
+import { hasKeyv6, Keyv } from '../../helpers/adapters/keyv-releases.ts'
 import { freshPrefix, scenarioRuns, startBuiltClients, stoppedClock } from '../../helpers/client/adapter-scenarios.ts'
 
 /** Namespaces and keys whose joined names collide in many ways. */
-const namespaces = [
+const namespacesOfKeyv5 = [
   { namespace: 'a' },
   { namespace: 'a:b' },
   { namespace: 'a:' },
@@ -17,7 +17,10 @@ const namespaces = [
   { namespace: 'p', useKeyPrefix: false },
   { namespace: 'q', useKeyPrefix: false }
 ]
-const key = fc.constantFrom('c', 'b:c', ':c', 'a:c', 'ü\0')
+/** In Keyv 6, a namespace must not end with a colon, and a Keyv without one needs its own prefix. */
+const namespacesOfKeyv6 = [{ namespace: 'a' }, { namespace: 'a:b' }, { namespace: 'a"' }, { namespace: 'keyv' }, {}]
+const namespaces: { readonly namespace?: string }[] = hasKeyv6 ? namespacesOfKeyv6 : namespacesOfKeyv5
+const key = fc.constantFrom('c', 'b:c', ':c', 'a:c', 'a::c', 'ü\0')
 const keys = fc.array(key, { maxLength: 3 })
 const value = fc.constantFrom<unknown>(1, '', null, undefined, ':text\ud800', { a: [1] }, Buffer.from([0, 255]))
 const ttl = fc.constantFrom(undefined, undefined, 0, 600_000, Infinity)
@@ -31,7 +34,12 @@ const call = fc.oneof(
 )
 const step = fc.record({ waitMs: fc.constantFrom(0, 0, 0, 400_000), process: fc.nat(1), namespace: fc.nat(2), call })
 
-async function run(keyv: Keyv, [method, ...args]: readonly [string, ...unknown[]]): Promise<unknown> {
+async function run(
+  keyv: InstanceType<typeof Keyv>,
+  [method, ...args]: readonly [string, ...unknown[]]
+): Promise<unknown> {
+  // The Map of Keyv 6 says that it has not deleted an expired entry, which KeyvStore cannot tell. A read removes it.
+  if (hasKeyv6 && method.startsWith('delete')) await keyv.hasMany([args[0]].flat() as string[])
   if (method !== 'iterator') return await Reflect.apply(keyv[method as 'get'], keyv, args)
   const entries: [string, unknown][] = []
   for await (const entry of keyv.iterator!(undefined)) entries.push(entry)
@@ -44,10 +52,13 @@ t.test('calls have the same results as on a Map for each namespace', async t => 
   const clock = stoppedClock(t)
   const chosen = fc.shuffledSubarray(namespaces, { minLength: 3, maxLength: 3 })
   const property = fc.asyncProperty(chosen, fc.array(step, { maxLength: 30, size: 'max' }), async (chosen, steps) => {
-    const prefix = freshPrefix()
+    const [shared, own] = [freshPrefix(), freshPrefix()]
     const references = chosen.map(options => new Keyv({ ...options, throwOnErrors: true }))
     const processes = clients.map(db =>
-      chosen.map(options => new Keyv({ ...options, throwOnErrors: true, store: new KeyvStore(db, { prefix }) }))
+      chosen.map(options => {
+        const store = new KeyvStore(db, { prefix: options.namespace === undefined ? own : shared })
+        return new Keyv({ ...options, throwOnErrors: true, store })
+      })
     )
     const listings = chosen.map((_, namespace) => ({ waitMs: 0, process: 0, namespace, call: ['iterator'] as const }))
     for (const { waitMs, process, namespace, call } of [...steps, ...listings]) {
