@@ -4,7 +4,6 @@
 import type { Test } from 'tap'
 import { onTestbed } from '../../tools/scoreboard/testbed/testbed.ts'
 import { exceptions, type PromiseName } from './exceptions.ts'
-import { withoutKnownFailures } from './known-failures.ts'
 import type { Row } from './row.ts'
 import { type Outcome, Stage } from './stage.ts'
 
@@ -43,7 +42,7 @@ export function checkPromise(t: Test, promise: PromiseName, rows: readonly Row[]
       const allowed = exceptions.filter(each => each.promise === promise && each.rows.includes(row.name))
       const failures = found.filter(text => !allowed.some(({ breach }) => breach.test(text)))
       const unused = allowed.filter(({ breach }) => !found.some(text => breach.test(text)))
-      t.strictSame(withoutKnownFailures(promise, row.name, failures), [], 'keeps the promise')
+      t.strictSame(failures, [], 'keeps the promise')
       if (allowed.length > 0) t.strictSame(unused, [], 'needs its exceptions')
     })
   }
