@@ -6,7 +6,8 @@ import { defaultConfig, validateConfig } from '../../lib/raft/config.ts'
 import type { Input } from '../../lib/raft/interface.ts'
 import { checkBasic, checkDelta } from '../../lib/raft/invariants.ts'
 import { type Envelope, outdatedReject, type ReadIndex } from '../../lib/raft/message.ts'
-import { logOrigin, unknownLogId } from '../../lib/raft/types.ts'
+import { ReadRounds } from '../../lib/raft/read-index.ts'
+import { logOrigin, type Membership, unknownLogId } from '../../lib/raft/types.ts'
 import { describeInput, describeReady, describeStatus } from '../helpers/raft/describe.ts'
 import { CoreCluster, keyOf, membershipOf } from '../helpers/raft/raft-cluster.ts'
 import { blockAfter, SingleCore, self } from '../helpers/raft/single-core.ts'
@@ -495,6 +496,20 @@ t.test('a read round goes to the fastest quorum first, and to all other voters a
   for (const peer of [2, 3, 4, 5]) node.send(peer)
   node.step({ kind: 'read', ticket: 2 })
   t.same(asked(), [4, 5], 'those that answered the last round')
+})
+
+t.test('the fastest quorum stays from round to round, and is chosen anew for another membership', async t => {
+  const rounds = new ReadRounds(defaultConfig)
+  const askedIn = (membership: Membership): number[] => {
+    rounds.add({ from: null, number: 0 })
+    rounds.begin(membership, self, 0, 0)
+    const asked = [2, 3, 4, 5].filter(peer => rounds.asks(keyOf(peer), 0))
+    for (const peer of asked) rounds.answered(keyOf(peer), rounds.number, 0)
+    rounds.finish(membership, () => false)
+    return asked
+  }
+  const [three, five, others] = [membershipOf([1, 2, 3]), membershipOf([1, 2, 3, 4, 5]), membershipOf([1, 4, 5])]
+  t.strictSame([three, three, five, five, others].map(askedIn), [[2], [2], [2, 3], [2, 3], [4]])
 })
 
 t.test('a read that arrives while the lease is renewed has its round right after that', async t => {
