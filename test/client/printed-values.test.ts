@@ -75,7 +75,7 @@ for (const [name, { encoding, stored }] of Object.entries(encodings)) {
       [() => config.transact(tx => tx.get('mail')), undecodable],
       [() => config.delete('mail', { previous: true }), `applied, but ${undecodable}`],
       [() => config.get('mail').catch(wrap), /Error: no mail\n +at .*\ncause: the value of 'config\/mail'/s],
-      [() => config.put('mail', valid, { ifRevision: 1 }), /StrettoError: not applied.*\n +at /],
+      [() => config.put('mail', valid, { ifRevision: 1 }), /CONDITION_FAILED StrettoError: not applied.*\n +at /],
       [() => config.transact(tx => tx.put('mail', valid, { ifAbsent: true })), /must not exist.*\n +at /]
     ] as const) {
       for (const text of ['', stored]) await world.other.put('config/mail', text)
