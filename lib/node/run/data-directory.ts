@@ -11,7 +11,7 @@ export interface DataDirectory {
   prepare(done: Done): void
   /** The database of the log, not yet open. */
   log(): Level
-  /** Runs `openLog`, and rejects if the database has skipped its latest writes. Absent if it never does. */
+  /** Runs `openLog`. Rejects if the database would delete data, or has skipped some. Absent if it never does. */
   guardReplay?(openLog: () => Promise<Level>): Promise<Level>
   /** Absent if no other program can reach the files. `level` is the result of `log`. */
   logMonitor?(level: Level, env: Env, warn: (line: string) => void): LogFileMonitor | undefined
