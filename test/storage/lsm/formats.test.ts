@@ -6,7 +6,7 @@ import { t } from 'tap'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
 import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { checkTreeFiles } from '../../../lib/storage/lsm/check-files.ts'
-import { loadManifest } from '../../../lib/storage/lsm/manifest.ts'
+import { emptyManifest, loadManifest, writeManifest } from '../../../lib/storage/lsm/manifest.ts'
 import { createHarness, read } from './harness.ts'
 
 /** Each line: the name of a file, and its bytes; `xx*n` are n times the byte xx. */
@@ -74,6 +74,17 @@ t.test('the files are read, and corruption names its file', async t => {
     writeFileSync(path, sound)
   }
   t.match(checkTreeFiles(directory), { faults: [], harmless: [] })
+})
+
+t.test('the first copy of a manifest is found if the length of the file has changed', async t => {
+  const path = t.testdir({})
+  const directory = new FileTableDirectory(path)
+  const sound = writeManifest({ ...emptyManifest, next: 7 })
+  for (const change of [-1, -4096, 1, 4095]) {
+    writeFileSync(join(path, 'MANIFEST'), Buffer.concat([sound], sound.length + change))
+    t.equal(loadManifest(directory).next, 7, `by ${change} bytes`)
+    t.equal(checkTreeFiles(directory).harmless.length, change < 0 ? 1 : 0)
+  }
 })
 
 t.test('tables without a manifest are a corrupt state', async t => {
