@@ -19,13 +19,13 @@ import { decodeSidecar, encodeSidecar } from '../../lib/state/sidecar.ts'
 import { createStateDatabase } from '../../lib/storage/files/compat/state-database.ts'
 import { createStateFiles } from '../../lib/storage/files/state-files.ts'
 import { createLogDatabase } from '../../lib/storage/leveldb/create-database.ts'
-import { blockKey } from '../../lib/storage/log/block-index.ts'
+import { baseKey, blockKey } from '../../lib/storage/log/block-index.ts'
 import { FileSlots } from '../../lib/storage/log/metadata/file-slots.ts'
 import { type MetadataStore, openMetadata } from '../../lib/storage/log/metadata/metadata-store.ts'
 import { RowBatch } from '../../lib/storage/lsm/batch.ts'
 import { entryKey, readStateHeader, stateHeaderKey, writeStateHeader } from '../../lib/storage/rows/row-format.ts'
 import { connectOnly } from '../helpers/client/single-node-client.ts'
-import { corruptionOldBlock, removeOldBlock } from '../helpers/cluster/corrupt-log.ts'
+import { changeLog, corruptionOldBlock, removeOldBlock } from '../helpers/cluster/corrupt-log.ts'
 import {
   copyOf,
   directoryOf,
@@ -282,6 +282,52 @@ t.test('a log that LevelDB cannot open is rescued', async t => {
   t.match(await compareSurvivors([corrupt]), { voters: 1, best: { unusable: null, last: { index: log!.lastIndex } } })
 })
 
+t.test('the state is used if the log is lost, and the loss is named', async t => {
+  const corrupt = await withUnflushedWrite(t)
+  const { state, mark } = await inspectDirectory(corrupt)
+  rmSync(join(corrupt, 'log'), { recursive: true })
+  const comparison = await compareSurvivors([corrupt])
+  t.match(comparison, { voters: 0, missing: [], best: { unusable: null, applied: { index: state!.appliedIndex } } })
+  t.match(comparison.risks, [
+    /that only other voters had acknowledged are lost; it is unknown whether there were any/,
+    new RegExp(`acknowledged records up to ${mark!.index}@.* those in between are lost`),
+    /never acknowledged/
+  ])
+  const target = await optionsFor(join(directoryOf(t), 'new'))
+  await recoverCluster({ comparison, directory: target.dataDir, id: 'n1', address: target.advertise })
+  await runNode(target, async client => t.match((await client.get('key/7'))?.value, /^value 0/))
+})
+
+t.test('the blocks after the state are kept if the log has lost its base record', async t => {
+  const corrupt = await withUnflushedWrite(t)
+  await changeLog(corrupt, (level, blocks) => level.batch([baseKey(), blocks[0]!].map(key => ({ type: 'del', key }))))
+  const target = await optionsFor(join(directoryOf(t), 'new'))
+  const comparison = await compareSurvivors([corrupt])
+  await recoverCluster({ comparison, directory: target.dataDir, id: 'n1', address: target.advertise })
+  await runNode(target, async client => t.equal((await client.get('last'))?.value, 'written'))
+})
+
+t.test('the voters are taken from another directory if the best one has lost them', async t => {
+  await filled
+  const corrupt = copyOf(t, n1)
+  await changeLog(corrupt, level => level.del(baseKey()))
+  t.match(await compareSurvivors([corrupt, n3]), { best: { directory: corrupt }, voters: 3, missing: ['n2'] })
+})
+
+t.test('without a log, a state is not used if it is corrupt, empty, or one of several', async t => {
+  const intact = await withUnflushedWrite(t)
+  for (const spoil of [
+    (state: string) => rmSync(join(state, 'MANIFEST')),
+    (state: string) => readdirSync(state).map(name => rmSync(join(state, name))),
+    (state: string) => cpSync(state, state.replace(/1$/, '2'), { recursive: true })
+  ]) {
+    const directory = copyOf(t, intact)
+    rmSync(join(directory, 'log'), { recursive: true })
+    spoil(join(directory, 'state-1'))
+    await t.rejects(compareSurvivors([directory]), { message: /its log cannot be read\): restore a backup/ })
+  }
+})
+
 t.test('the data of an only member whose metadata is lost are kept', async t => {
   const corrupt = await withUnflushedWrite(t)
   writeFileSync(join(corrupt, 'memory'), 'corrupt')
@@ -421,7 +467,7 @@ t.test('directories of different clusters, and useless ones, are refused', async
   await t.rejects(compareSurvivors([n1, other]), { message: /belongs to a different cluster/ })
   await t.rejects(compareSurvivors([n1, copyOf(t, n1)]), { message: /belong to the same member/ })
   const empty = copyOf(t, n1)
-  rmSync(join(empty, 'log'), { recursive: true })
+  for (const name of ['log', 'state-1']) rmSync(join(empty, name), { recursive: true })
   await t.rejects(compareSurvivors([empty]), {
     message: /no cluster can be created from these directories .*restore a backup/
   })

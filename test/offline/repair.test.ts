@@ -369,7 +369,11 @@ t.test('a log without any readable data cannot be repaired', async t => {
   await filled
   const directory = copyOf(t, whole)
   for (const name of filesOf(join(directory, 'log'), /\.(ldb|log)$/)) rmSync(join(directory, 'log', name))
-  t.match(await repaired(t, directory), { mended: [], kept: null, unmendable: [/the log cannot be read/] })
+  t.match(await repaired(t, directory), {
+    mended: [],
+    kept: null,
+    unmendable: [/the log cannot be read.*stretto recover/]
+  })
 })
 
 t.test('an interrupted repair can be repeated', async t => {
