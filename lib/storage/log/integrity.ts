@@ -3,6 +3,7 @@ import {
   type ChainedLogId,
   compareLogIds,
   formatLogId,
+  type HardState,
   type LogId,
   type Membership,
   type NodeId,
@@ -64,6 +65,11 @@ export function lastAcknowledged(acknowledged: LogId, state: LogId | null): LogI
 export function missingStateFault({ start }: LogBlockIndex, state: LogId | null): string | null {
   if (state === null || state.index >= start.index) return null
   return `the state contains only ${formatLogId(state)}, but the log begins after ${formatLogId(start)}: the node needs a snapshot`
+}
+
+/** A node stores a term before any record of it, so metadata with an earlier term come from an older copy. */
+export function outdatedMetadataFault({ term }: HardState, tail: LogId): string | null {
+  return term < tail.term ? 'the file memory is older than the log, and may lack a vote of this node' : null
 }
 
 /**
