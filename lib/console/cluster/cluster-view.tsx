@@ -21,8 +21,7 @@ export function ClusterView({ session, machineKind }: ViewProps) {
   }
   if (error !== null) return <UnknownState error={error} />
   if (data === null) return <p class="quiet">Loading …</p>
-  const { leader, term, revision, version, members } = data
-  const address = members[0]?.member.address ?? 'HOST:PORT'
+  const { leader, term, revision, version, members, joinAddress } = data
   return (
     <>
       <Summary cluster={data} />
@@ -51,7 +50,7 @@ export function ClusterView({ session, machineKind }: ViewProps) {
           ))}
         </div>
       </section>
-      {machineKind !== null && <AddNode address={address} machineKind={machineKind} />}
+      {machineKind !== null && <AddNode address={joinAddress} machineKind={machineKind} />}
       {change !== null && (
         <MembershipDialog
           session={session}

@@ -38,6 +38,8 @@ export interface MemberState {
 
 export interface ClusterState {
   readonly members: readonly MemberState[]
+  /** The address of the leader or of another healthy member, for the `--join` of a new node. */
+  readonly joinAddress: string
   readonly leader: string | null
   readonly term: number
   readonly revision: number
@@ -102,6 +104,7 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
   const isComplete = voters.every(({ isReachable }) => isReachable !== null)
   return {
     members,
+    joinAddress: members.find(({ member, level }) => member.leader || level === 'good')?.member.address ?? 'HOST:PORT',
     leader: own.leader,
     term: own.term,
     revision: own.revision,

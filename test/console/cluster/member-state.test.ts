@@ -73,6 +73,18 @@ t.test('without a leader, members that do not answer are unreachable', async t =
   })
 })
 
+t.test('a new node is told to join a member that runs', async t => {
+  const members = listed.map(member => {
+    return { ...member, leader: member.id === 'n2', silentMs: member.id === 'n1' ? 60_000 : 10, lacks: 0 }
+  })
+  const { joinAddress } = await loadCluster({
+    db: { cluster: { members: async () => members } },
+    anyMember: { status: async () => ({ ...healthy, id: 'n3' }) as unknown as NodeStatus },
+    fetch: async (_, address) => unreachable(address)
+  })
+  t.equal(joinAddress, 'n2:7001')
+})
+
 t.test('only a cluster that survives a failure is shown in green', async t => {
   const levels = [
     [5, 2, 'good', 'Survives 2 failures'],
