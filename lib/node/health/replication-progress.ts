@@ -25,7 +25,7 @@ interface Sample {
   readonly commit: Index
   readonly durable: Index
   readonly applied: Index
-  /** More than heartbeats has arrived since the last sample. */
+  /** More than heartbeats has arrived since the last sample, other than chunks of a snapshot that does not fit. */
   readonly isReceiving: boolean
 }
 
