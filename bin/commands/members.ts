@@ -68,7 +68,7 @@ export function changeText({ action, id }: ParsedChange, all: readonly MemberSta
   const voters = all.filter(({ role }) => role === 'voter').length
   const rest = `the cluster has ${voters} voter${voters === 1 ? '' : 's'}`
   if (action === 'remove') return `removed ${id}; ${rest}`
-  const role = all.find(member => member.id === id && member.role !== 'waiting')?.role ?? 'learner'
+  const role = all.findLast(member => member.id === id && member.role !== 'waiting')?.role ?? 'learner'
   return `${id} is a ${role}; ${rest}`
 }
 
