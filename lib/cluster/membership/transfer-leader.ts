@@ -1,8 +1,9 @@
 // Leadership transfer on request: validates it and observes its outcome.
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors/errors.ts'
+import { defaultConfig } from '../../raft/config.ts'
 import type { Status } from '../../raft/interface.ts'
-import { type Membership, nodeIdOf } from '../../raft/types.ts'
+import { type MemberKey, type Membership, nodeIdOf } from '../../raft/types.ts'
 import { latestMember } from './target-membership.ts'
 
 export interface TransferRequest {
@@ -10,7 +11,7 @@ export interface TransferRequest {
   readonly id: string | null
 }
 
-/** If the leader has not begun the transfer after this time, the attempt fails as UNAVAILABLE. */
+/** If the leader has not begun the transfer after this time, the attempt has failed. */
 const beginMsMax = 300
 
 export function validateTransfer({ id }: TransferRequest, membership: Membership): string | null {
@@ -22,11 +23,12 @@ export function validateTransfer({ id }: TransferRequest, membership: Membership
 }
 
 /** Observes a transfer that the leader has been asked for. */
-export function watchTransfer(status: Status, env: Env) {
+export function watchTransfer(status: Status, to: MemberKey | null, env: Env) {
   const requestedAt = env.now()
   const { term } = status
   let begun = false
   return {
+    hasBegun: (): boolean => begun,
     /** Returns the id of the new leader, or why the transfer failed; null while it is in progress. */
     look(deadline: number): string | StrettoError | null {
       const { role, leader, acceptsProposals } = status
@@ -35,15 +37,18 @@ export function watchTransfer(status: Status, env: Env) {
       // The transfer failed, and this node leads again.
       const isBack = role === 'leader' && (status.term > term || (begun && acceptsProposals))
       begun ||= role === 'leader' && !acceptsProposals
-      if (isBack || now >= deadline) {
-        return new StrettoError('TIMED_OUT', 'no other node became leader in time', {
-          fate: begun ? 'unknown' : 'not-applied'
+      if (isBack || (role === 'leader' && !begun && now >= Math.min(deadline, requestedAt + beginMsMax))) {
+        const isSilent = to !== null && status.memberHealth(now).silentMs(to) > defaultConfig.electionTimeoutMsMin
+        const reason = isSilent ? 'is not reachable' : 'is behind, too slow or stopping'
+        const text = to === null ? 'no other voter can take over' : `${nodeIdOf(to)} ${reason}`
+        // After any other code, the client would retry and report the refusal of a follower instead.
+        return new StrettoError('CONDITION_FAILED', `leadership cannot be transferred: ${text}`, {
+          fate: 'not-applied'
         })
       }
-      if (role === 'leader' && !begun && now - requestedAt > beginMsMax) {
-        return new StrettoError('UNAVAILABLE', 'leadership cannot be transferred now', { fate: 'not-applied' })
-      }
-      return null
+      if (now < deadline) return null
+      const fate = begun ? 'unknown' : 'not-applied'
+      return new StrettoError('TIMED_OUT', 'no other node became leader in time', { fate })
     }
   }
 }

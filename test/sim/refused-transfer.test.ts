@@ -1,0 +1,50 @@
+// A client that knows all nodes gets the reason of the leader when a voter cannot take over.
+import { t } from 'tap'
+import { exitCodeOf } from '../../bin/support/process/exit-code.ts'
+import type { SimNode } from '../../lib/sim/node/sim-node.ts'
+import { OperatedCluster } from '../helpers/sim/operated-cluster.ts'
+
+async function threeVoters() {
+  const site = new OperatedCluster(1, 3)
+  await site.grow(3)
+  const leader = site.cluster.leader!
+  const target = site.nodes.find(node => node !== leader)!
+  const transfer = async (): Promise<string> => {
+    const error = await site.attempt(db => db.cluster.transferLeader(target.id, { timeout: 5_000 }))
+    return error === null ? 'done' : `${exitCodeOf(error)} ${error.message}`
+  }
+  return { site, leader, target, transfer }
+}
+
+const refusal = ({ id }: SimNode, reason: string): string => `4 leadership cannot be transferred: ${id} ${reason}`
+
+for (const deadMs of [0, 3_000]) {
+  t.test(`the voter has been dead for ${deadMs} ms`, async t => {
+    const { site, leader, target, transfer } = await threeVoters()
+    target.crash('power')
+    await site.pass(deadMs)
+    t.equal(await transfer(), refusal(target, 'is not reachable'))
+    t.equal(site.cluster.leader?.id, leader.id)
+  })
+}
+
+t.test('the voter waits for a snapshot', async t => {
+  const { site, target, transfer } = await threeVoters()
+  await site.returnWithoutSpace(target)
+  t.equal(await transfer(), refusal(target, 'is behind, too slow or stopping'))
+})
+
+t.test('the voter answers, but its disk is too slow', async t => {
+  const { site, target, transfer } = await threeVoters()
+  Object.assign(target.disk.settings, { syncMsMin: 8_000, syncMsMax: 8_000 })
+  await site.writeFor(1)
+  t.equal(await transfer(), refusal(target, 'is behind, too slow or stopping'))
+})
+
+t.test('a voter that recovers before the timeout takes over', async t => {
+  const { site, leader, target, transfer } = await threeVoters()
+  const { links, world } = site.cluster
+  world.after(2_000, null, links.cut([leader.host], [target.host]))
+  t.equal(await transfer(), 'done')
+  t.equal(site.cluster.leader?.id, target.id)
+})
