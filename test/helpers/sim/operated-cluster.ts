@@ -21,6 +21,13 @@ export class OperatedCluster extends StartMistakes {
     this.#needsOperator = needsOperator
     // A node that misses a few seconds of writes needs a snapshot.
     for (const node of this.nodes) Object.assign(node.limits, { flushAfterMs: 500, logBytesMax: 2_048 })
+    // A node takes the bytes that its sockets receive for progress, and simulated links do not count them.
+    const { memoryNetwork } = this.cluster
+    const { carry } = memoryNetwork
+    memoryNetwork.carry = (bytes, end) => {
+      Object.defineProperty(end, 'bytesReceived', { value: end.bytesReceived + bytes.length, configurable: true })
+      return carry!(bytes, end)
+    }
   }
 
   pick<T>(from: readonly T[]): T {
