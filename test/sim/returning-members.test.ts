@@ -162,3 +162,22 @@ t.test('a list with another address for the node is not asked, since it may be t
   await site.pass(10_000)
   t.strictSame(rolesAt(successor), ['n2 voter'])
 })
+
+t.test('a copy that leads itself reports its address to no listed member of production', async t => {
+  const { site, successor, stranger } = await afterAllWereReplaced(false)
+  const copy = site.cluster.add(successor.id, 'staging.test:7001', { host: 'staging' })
+  copy.disk.copyFrom(successor.disk)
+  site.wipe(stranger)
+  await site.serve(stranger, { join: [successor.parts.address] })
+  for (const node of site.nodes.filter(({ id }) => id === 'n1' || id === 'n3')) {
+    site.wipe(node)
+    await site.serve(node, { join: [successor.parts.address] })
+  }
+  successor.crash('killed')
+  await site.writeFor(4_000)
+  // Production is the first to answer.
+  site.cluster.links.cut([copy.clientHost], [copy.host])
+  site.start(copy, listOf(copy, stranger))
+  await site.pass(5_000)
+  t.equal(statusOf(stranger)!.members.find(({ id }) => id === copy.id)?.address, successor.parts.address)
+})
