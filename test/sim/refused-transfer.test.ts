@@ -48,3 +48,10 @@ t.test('a voter that recovers before the timeout takes over', async t => {
   t.equal(await transfer(), 'done')
   t.equal(site.cluster.leader?.id, target.id)
 })
+
+t.test('an attempt that has not begun is repeated until a short timeout ends', async t => {
+  const { site, target } = await threeVoters()
+  target.stall(900)
+  await site.pass(700)
+  t.equal(await site.attempt(db => db.cluster.transferLeader(target.id, { timeout: 1_500 })), null)
+})
