@@ -13,7 +13,10 @@ t.test('calls after `close` neither wait for the earlier ones nor join them', as
   const closedAt = sim.now
   const later = [replace('late'), queue.remove('reminder'), queue.add('late', { delay: '1h' })]
   const refusals = later.map(async call => [(await errorOf(call))?.code, sim.now - closedAt])
-  t.strictSame(await sim.end(Promise.all(refusals)), Array(3).fill(['STOPPED', 0]))
+  t.strictSame(
+    await sim.end(Promise.all(refusals)),
+    later.map(() => ['STOPPED', 0])
+  )
   t.equal((await sim.end(earlier))[1], true)
   t.equal((await sim.end(createQueue(sim.client().db, 'mail').get('reminder')))?.data, 'second')
 })
