@@ -156,6 +156,18 @@ t.test('a removed member learns of its removal by its --cluster list', async t =
   t.match(away.exitReason!.message, /^n3 has been removed from the cluster/)
 })
 
+t.test('it sends no token to a listed address that is not a member', async t => {
+  const { site, away, stranger } = await afterAllWereReplaced(false)
+  const token = 'the token of the clients of this cluster'
+  const { memoryNetwork } = site.cluster
+  const { carry } = memoryNetwork
+  let leaks = 0
+  memoryNetwork.carry = (bytes, end) => ((leaks += Number(Buffer.from(bytes).includes(token))), carry!(bytes, end))
+  site.start(away, { ...listOf(away, stranger), token })
+  await site.pass(10_000)
+  t.equal(leaks, 0)
+})
+
 t.test('a list with another address for the node is not asked, since it may be that of the originals', async t => {
   const { site, successor, away } = await afterAllWereReplaced(false)
   site.start(away, { cluster: listOf(successor).cluster.set(away.id, 'production.test:7001') })
