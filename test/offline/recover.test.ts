@@ -227,6 +227,14 @@ t.test('records after the last flush are kept if the log is corrupt before it', 
   }
 })
 
+t.test('they are also kept if the metadata is lost too', async t => {
+  const corrupt = await withUnflushedWrite(t)
+  const { log } = await inspectDirectory(corrupt)
+  await corruptionOldBlock(corrupt)
+  rmSync(join(corrupt, 'memory'))
+  t.match((await compareSurvivors([corrupt])).best, { unusable: null, last: { index: log!.lastIndex } })
+})
+
 t.test('a corrupt state is salvaged if the log that begins at 1 is corrupt, too', async t => {
   const corrupt = await withUnflushedWrite(t)
   await removeOldBlock(corrupt)
@@ -312,6 +320,16 @@ t.test('the voters are taken from another directory if the best one has lost the
   const corrupt = copyOf(t, n1)
   await changeLog(corrupt, level => level.del(baseKey()))
   t.match(await compareSurvivors([corrupt, n3]), { best: { directory: corrupt }, voters: 3, missing: ['n2'] })
+})
+
+t.test('the loss is named if another directory has acknowledged more than the best one has', async t => {
+  await filled
+  const emptied = copyOf(t, n1)
+  for (const name of ['log', 'state-1']) rmSync(join(emptied, name), { recursive: true })
+  const { best, risks } = await compareSurvivors([emptied, n3])
+  t.equal(best.directory, n3)
+  t.match(risks.join('\n'), /had acknowledged records up to \d+@\d+: those after \d+@\d+ are lost/)
+  t.notMatch((await compareSurvivors([n1, n3])).risks.join('\n'), /had acknowledged records/)
 })
 
 t.test('without a log, a state is not used if it is corrupt, empty, or one of several', async t => {
