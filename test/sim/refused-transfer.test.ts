@@ -8,8 +8,8 @@ async function threeVoters() {
   await site.grow(3)
   const leader = site.cluster.leader!
   const target = site.nodes.find(node => node !== leader)!
-  const transfer = async (): Promise<string> => {
-    const error = await site.attempt(db => db.cluster.transferLeader(target.id, { timeout: 5_000 }))
+  const transfer = async (timeout = 5_000): Promise<string> => {
+    const error = await site.attempt(db => db.cluster.transferLeader(target.id, { timeout }))
     return error === null ? 'done' : `${error.code}, ${error.fate}: ${error.message}`
   }
   return { site, leader, target, transfer }
@@ -31,6 +31,12 @@ for (const [deadMs, fate] of [
     t.equal(site.cluster.leader?.id, leader.id)
   })
 }
+
+t.test('an attempt that has not begun keeps the unknown fate of the one before it', async t => {
+  const { target, transfer } = await threeVoters()
+  target.crash('power')
+  t.equal(await transfer(2_000), refusal(target, 'unknown', 'is not reachable'))
+})
 
 t.test('the voter waits for a snapshot', async t => {
   const { site, target, transfer } = await threeVoters()
@@ -68,6 +74,13 @@ t.test('a voter that recovers before the timeout takes over', async t => {
   world.after(2_000, null, links.cut([leader.host], [target.host]))
   t.equal(await transfer(), 'done')
   t.equal(site.cluster.leader?.id, target.id)
+})
+
+t.test('an attempt that has failed is repeated within a timeout of two seconds', async t => {
+  const { site, leader, target } = await threeVoters()
+  const { links, world } = site.cluster
+  world.after(800, null, links.cut([leader.host], [target.host]))
+  t.equal(await site.attempt(db => db.cluster.transferLeader(target.id, { timeout: 2_000 })), null)
 })
 
 t.test('an attempt that has not begun is repeated until a short timeout ends', async t => {

@@ -37,7 +37,7 @@ export function watchTransfer(status: Status, to: MemberKey | null, env: Env) {
       // The transfer failed, and this node leads again.
       const isBack = role === 'leader' && (status.term > term || (begun && acceptsProposals))
       begun ||= role === 'leader' && !acceptsProposals
-      if (isBack || (role === 'leader' && !begun && now >= Math.min(deadline, requestedAt + beginMsMax))) {
+      if (isBack || (role === 'leader' && (now >= deadline || (!begun && now >= requestedAt + beginMsMax)))) {
         const isSilent = to !== null && status.memberHealth(now).silentMs(to) > defaultConfig.electionTimeoutMsMin
         const reason = isSilent ? 'is not reachable' : 'is behind, too slow or stopping'
         const text = to === null ? 'no other voter can take over' : `${nodeIdOf(to)} ${reason}`
