@@ -23,7 +23,7 @@ export function printStartLine({ machine, id, directory, members }: CreatedMembe
     return printLine(formatText(`or, for a machine of defineMachine: ${start} --machine FILE${pauseFlag} ...`))
   }
   const isLocal = members.every(({ address }) => isLoopback(parseAddress(address).host))
-  const tls = isLocal ? '' : ` --tls-cert ${id}.crt --tls-key ${id}.key --tls-ca ca.crt --require-auth`
+  const tls = isLocal ? '' : ` --tls-cert ${id}.crt --tls-key ${id}.key --tls-ca ca.crt`
   printLine(formatText(`start it with: ${start}${tls}`))
   printLine(formatText(`or in an application: startStore({ ${options}, ... })`))
   if (isLocal) return

@@ -5,9 +5,9 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import { StrettoError } from '../../base/errors/errors.ts'
 import { optionError, optionText } from '../../base/errors/option-text.ts'
 import { isIssuedTo } from '../../network/tls/identity.ts'
-import { isLoopback, parseAddress } from '../../options/address.ts'
+import { isExposed } from '../../options/cluster-options.ts'
 import type { ServerOptions } from '../../options/options.ts'
-import { acceptedSecrets } from '../../options/peer-secret.ts'
+import { acceptedSecrets, peerSecretHint } from '../../options/peer-secret.ts'
 import type { JoinProof, JoinRequest, ProvenNode } from '../../protocol/admin.ts'
 
 type JoinOptions = Pick<
@@ -85,9 +85,7 @@ export function needsProofOfMoves(options: JoinOptions): boolean {
  */
 export function refuseOpenCluster(options: JoinOptions): void {
   if (!isOpen(options)) return
-  const make = "run 'openssl rand -hex 32 > peer-secret && chmod 600 peer-secret'"
-  const hint = optionText`${make}, and start each node with --peer-secret-file peer-secret`
-  const text = optionText`a new cluster that other machines can reach needs a peer secret: ${hint}`
+  const text = optionText`a new cluster that other machines can reach needs a peer secret: ${peerSecretHint}`
   throw optionError(text, message => new StrettoError('BAD_REQUEST', message))
 }
 
@@ -95,12 +93,6 @@ export function refuseOpenCluster(options: JoinOptions): void {
 export function isOpen(options: JoinOptions): boolean {
   const servesPlaintext = options.tls === null || options.insecure
   return options.peerSecret === null && servesPlaintext && isExposed(options)
-}
-
-/** Whether other machines may reach this node. */
-export function isExposed({ listen, advertise, cluster }: JoinOptions): boolean {
-  const hosts = [advertise, ...cluster.values()].map(address => parseAddress(address).host)
-  return [listen.host, ...hosts].some(host => !isLoopback(host))
 }
 
 function macOf(

@@ -43,6 +43,8 @@ const proofMsMax = 5_000
 
 const stranger = refusal('show a client certificate, the peer secret or a login')
 
+export const noUsers = refusal('its cluster has no users, so show a client certificate or the peer secret')
+
 /** Checks the certificates and the proofs of the peer secret of a node's clients. */
 export class ClientProofs {
   readonly #parts: ClientProofsParts
@@ -145,7 +147,8 @@ export class ClientProofs {
 }
 
 function refusal(reason: string): StrettoError {
-  return new StrettoError('UNAUTHENTICATED', `this node requires authentication: ${reason}`, { fate: 'not-applied' })
+  const text = `this node requires authentication: ${reason}; to admit every client, start the nodes with --no-require-auth, or requireAuth: false in code`
+  return new StrettoError('UNAUTHENTICATED', text, { fate: 'not-applied' })
 }
 
 type AddressOptions = Pick<ServerOptions, 'id' | 'advertise' | 'cluster' | 'hosts' | 'dnsCluster'>
