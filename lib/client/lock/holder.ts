@@ -16,8 +16,8 @@ const kinds = ['lock', 'semaphore', 'election'] as const
 export type LockKind = (typeof kinds)[number]
 
 /**
- * The holder of a lock or a permit, or the leader of an election. Clients of older releases do not describe themselves.
- * Anyone who may read the lock sees these details, including the host and the process id.
+ * The holder of a lock or a permit, or the leader of an election. Anyone who may read the lock sees these details,
+ * including the host and the process id.
  */
 export interface Holder extends Pick<ClientPlace, 'host' | 'pid'> {
   /** The `name` that its client was given in `connect`. */
