@@ -34,7 +34,7 @@ collectionTest(t, 'invalid options are refused before any request', async (t, wo
   ]
   for (const [options, message] of mistakes)
     t.throws(() => createCollection(db, 't/1/r/', 'json', options), { code: 'BAD_REQUEST', message })
-  t.throws(() => createCollection(db, 't/1', 'json', { pattern: 't/*/' }), /does not match/)
+  t.throws(() => createCollection(db, 't/1-', 'json', { pattern: 't/*/' }), /does not match/)
   for (const home of ['r/', null, {}]) t.throws(() => createCollection(home as never, 'r/', 'json'), /takes a client/)
   for (const encoding of ['utf8', undefined, {}])
     t.throws(() => createCollection(db, 'r/', encoding as never), /schema or 'json'/)

@@ -1,4 +1,5 @@
 // A cache handler for Next.js: each instance keeps its own caches, and all follow what one of them revalidates.
+import { rejectUnknownOptions } from '../../base/arguments.ts'
 import type { AnyStore } from '../any-store.ts'
 import { NextCaches } from './caches.ts'
 import { defineCacheHandler } from './handler.ts'
@@ -32,7 +33,9 @@ const cacheMaxMemorySizeDefault = 52_428_800
  */
 export function createCacheHandler(
   open: () => AnyStore | Promise<AnyStore>,
-  { prefix = 'next/', cacheMaxMemorySize = cacheMaxMemorySizeDefault }: CacheHandlerOptions = {}
+  options: CacheHandlerOptions = {}
 ): CacheHandler {
+  rejectUnknownOptions(options, ['prefix', 'cacheMaxMemorySize'])
+  const { prefix = 'next/', cacheMaxMemorySize = cacheMaxMemorySizeDefault } = options
   return defineCacheHandler(open, prefix, () => NextCaches.load(cacheMaxMemorySize))
 }

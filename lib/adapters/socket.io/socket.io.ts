@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serialize } from 'node:v8'
 import type { Adapter, ClusterAdapterOptions } from 'socket.io-adapter'
+import { rejectUnknownOptions } from '../../base/arguments.ts'
 import { pooledBinary } from '../../client/values/encoding.ts'
 import type { AnyStore } from '../any-store.ts'
 import { ThrottledWarnings } from '../throttled-warnings.ts'
@@ -31,10 +32,9 @@ const startMsMax = 5_000
  * @example
  * io.adapter(await createAdapter(db))
  */
-export async function createAdapter(
-  db: AnyStore,
-  { prefix = 'socket.io/', ...heartbeats }: AdapterOptions = {}
-): Promise<typeof Adapter> {
+export async function createAdapter(db: AnyStore, options: AdapterOptions = {}): Promise<typeof Adapter> {
+  rejectUnknownOptions(options, ['prefix', 'heartbeatInterval', 'heartbeatTimeout'])
+  const { prefix = 'socket.io/', ...heartbeats } = options
   const library = await import('socket.io-adapter')
   const warnings = new ThrottledWarnings()
   const channel = new MessageChannel(db.sub(`${prefix}messages/`, pooledBinary), warnings)

@@ -23,7 +23,7 @@ export function open<V>(options: ClientOptions<V>): Client<V> {
 }
 export const visit = (db: Client) => db.increment('visits')
 export const { cluster, auth, quotas, leases } = db
-export const [members, range, watch, namespace, txn] = [cluster.members(), db.range(), db.watch(), db.sub('a', 'utf8'), db.txn()]
+export const [members, range, watch, namespace, txn] = [cluster.members(), db.range(), db.watch(), db.sub('a/', 'utf8'), db.txn()]
 export const [lock, election, semaphore] = [db.lock('a'), db.election('a'), db.semaphore('a', 1)]
 export const status = store.then(each => each.status())
 
