@@ -9,6 +9,7 @@ import { StrettoError, startStore, UsageError } from '../../lib/embedded/embed.t
 import { asProperty } from '../../lib/embedded/read-options.ts'
 import { startErrorOf } from '../../lib/options/start-error.ts'
 import { toOpenError } from '../../lib/storage/log/errors.ts'
+import { runCli } from '../helpers/cluster/run-cli.ts'
 
 const failureOf = (options: Parameters<typeof startStore>[0]): Promise<unknown> =>
   startStore({ listen: '127.0.0.1:0', ballast: '0', startTimeout: 0, ...options }).then(
@@ -69,6 +70,14 @@ t.test('no other process is blamed for what this process holds', async t => {
   t.match(taken, { code: 'EADDRINUSE', message: /^127.0.0.1:\d+ is already in use: / })
   symlinkSync(join(directory, 'data'), join(directory, 'link'))
   t.match(await failureOf({ dataDir: join(directory, 'link') }), { code: 'ALREADY_STARTED', message: /^this process/ })
+})
+
+t.test('a refused second start leaves the directory locked', async t => {
+  const dataDir = t.testdir({})
+  const running = await startStore({ listen: '127.0.0.1:0', dataDir, ballast: '0' })
+  t.teardown(() => running.stop())
+  t.match(await failureOf({ dataDir, timeout: '9s' }), { code: 'ALREADY_STARTED' })
+  t.match(await runCli(['inspect', dataDir]), { err: /in use/ })
 })
 
 t.test('an error of the system is explained by the call that has failed', async t => {
