@@ -1,7 +1,7 @@
 // How processes end: complete output, signals, terminals, and child processes of commands under a lock.
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { createWriteStream, existsSync } from 'node:fs'
+import { createWriteStream, existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Test, t } from 'tap'
@@ -47,6 +47,20 @@ t.test('commands of clients', async t => {
     const stretto = `${quotedForShell(process.execPath)} ${quotedForShell(builtProgram)}`
     const pipe = `${stretto} snapshot save - --endpoints ${address} | ${stretto} snapshot verify -`
     t.match(JSON.parse(execFileSync('sh', ['-c', pipe], { encoding: 'utf8' })), { file: '-', keys: 1 })
+  })
+
+  await t.test('an interrupted command removes its temporary files', async t => {
+    const TMPDIR = t.testdir({})
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+      // The command copies its standard input to a temporary file, and this input never ends.
+      const verify = spawn(process.execPath, [builtProgram, 'snapshot', 'verify', '-'], { env: { TMPDIR } })
+      t.teardown(() => verify.kill('SIGKILL'))
+      verify.stdin.write('the beginning of a backup')
+      await until('a temporary file', () => readdirSync(TMPDIR, { recursive: true }).length > 1)
+      verify.kill(signal)
+      await once(verify, 'close')
+      t.strictSame(readdirSync(TMPDIR), [], signal)
+    }
   })
 
   await t.test('all processes that a command under a lock has started end with it', async t => {
