@@ -8,7 +8,7 @@ import { StrettoError } from '../../base/errors/errors.ts'
 import { errorText } from '../../base/errors/usage-error.ts'
 import { Handshake, type Identity } from '../../network/handshake.ts'
 import type { Link, LinkHandler, Net } from '../../network/net.ts'
-import { hintNames, isObjectName } from '../objects/object-names.ts'
+import { hintNames, isKeepName, isObjectName } from '../objects/object-names.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import type { BackupAccess } from './backup-access.ts'
 import type { Newcomers } from './newcomers.ts'
@@ -90,7 +90,7 @@ async function perform(
   const { method, name, after = '', limit } = call
   const isListing = method === 'list' || method === 'directories'
   const isPlain = [name, after].every(text => /^(?!\/)[a-z0-9/-]*$/.test(text))
-  if (!isPlain || !(isListing || isObjectName(name) || hintNames.includes(name)))
+  if (!isPlain || !(isListing || isObjectName(name) || isKeepName(name) || hintNames.includes(name)))
     throw new Error('the name does not belong to a backup')
   switch (method) {
     case 'put':
