@@ -14,6 +14,7 @@ import { errorText, UsageError, usageError } from '../../base/errors/usage-error
 import { markOf } from '../../base/machine-mark.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
+import { routine, type Warn } from '../../node/run/log.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../../node/run/node-runtime-parts.ts'
 import { emptyMember } from '../../offline/new-cluster.ts'
@@ -63,7 +64,7 @@ export interface ColdStartParts {
   readonly pace: BackupPace
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
-  readonly warn: (line: string) => void
+  readonly warn: Warn
   /** Called with the reason why the node does not serve yet. */
   readonly waits: (reason: string) => void
   /** Null while the node restarts, and before the cluster is created. */
@@ -150,7 +151,7 @@ export class ColdStart {
     const parts = this.#parts
     const { store, options, warn } = parts
     if (parent === null) {
-      if (options.restoreFromBackup) warn(`${store.url} has no backup, so the new cluster begins empty`)
+      if (options.restoreFromBackup) warn(`${store.url} has no backup, so the new cluster begins empty`, routine)
       return null
     }
     const choice = { ...parts, store: withRetriedReads(parts) }
@@ -158,7 +159,7 @@ export class ColdStart {
     const restorer = this.#beginsAgain === null ? await awaitRestorer(choice, cluster.clusterId, rank) : null
     // If the restorer is this node, it was interrupted before it had stored the cluster id, and must restore again.
     if (restorer !== null && restorer !== options.id) {
-      warn(`${restorer} has restored the backup, and this node receives the data from the leader`)
+      warn(`${restorer} has restored the backup, and this node receives the data from the leader`, routine)
       return emptyMember(disk, level, { ...cluster, ...markOf(options) })
     }
     const tail = await withRestoreMarks(choice, { cluster: cluster.clusterId, node: options.id }, reached =>
@@ -227,7 +228,7 @@ export async function retried<T>(
 }
 
 function report({ warn, waits }: ColdStartParts, text: string): void {
-  warn(text)
+  warn(text, routine)
   waits(text)
 }
 
@@ -248,7 +249,7 @@ async function claimAlone(
   const record = { cluster, founders, time: wallTime(), ...markOf(options) }
   const generation = await takeBackup({ store, watch, secrets: options, ...record })
   if (generation !== null) return generation
-  warn(`another cluster has claimed ${store.url} first, so this node looks for that cluster`)
+  warn(`another cluster has claimed ${store.url} first, so this node looks for that cluster`, routine)
   throw new BackupTakenError()
 }
 
@@ -332,14 +333,14 @@ async function restore(parts: ColdStartParts, plan: RestorePlan, member: NewMemb
     waits(line)
     if (env.now() - loggedAt < progressLineMs) return
     loggedAt = env.now()
-    warn(line)
+    warn(line, routine)
   }
   // An ephemeral cluster may have no instance for most of the day. The restore adds that time to the clock of the
   // cluster, so that keys with a ttl still expire when they are due.
   const wallTime = parts.alone && parts.wallTime
   const { tail, moment } = await restoreMember(withRetriedReads(parts), plan, { ...member, progress, wallTime })
   const revision = moment.revision === 0 ? '' : `, revision ${moment.revision}`
-  warn(`restored the data of ${formatMoment(moment.time)}${revision}`)
+  warn(`restored the data of ${formatMoment(moment.time)}${revision}`, routine)
   return tail
 }
 

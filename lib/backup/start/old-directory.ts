@@ -8,6 +8,7 @@
 // - The node has left an end mark in the directory, which it does after its last upload.
 // - Its cluster has closed the backup, and the uploaded log reaches the last term that the node has known.
 import { UsageError } from '../../base/errors/usage-error.ts'
+import { routine, type Warn } from '../../node/run/log.ts'
 import type { Term } from '../../raft/types.ts'
 import type { Directory } from '../../storage/log/directory.ts'
 import { endMark, erasureDueMark, hasMark, setMark } from '../lease/directory-marks.ts'
@@ -18,7 +19,7 @@ import type { ObjectStore } from '../stores/object-store.ts'
 
 interface OldDirectoryParts {
   readonly store: ObjectStore
-  readonly warn: (line: string) => void
+  readonly warn: Warn
 }
 
 /**
@@ -60,7 +61,8 @@ export async function isReplacedByBackup(
   }
   // Only the last voter was surely a member until the end, and deleted blocks stay in the files of the log.
   if (!hasEnded) await setMark(directory, erasureDueMark)
-  warn(`cluster ${cluster} has ended, and ${store.url} has all its writes: this node erases its data and starts anew`)
+  const text = `cluster ${cluster} has ended, and ${store.url} has all its writes`
+  warn(`${text}: this node erases its data and starts anew`, routine)
   return true
 }
 

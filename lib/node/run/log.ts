@@ -78,6 +78,12 @@ export class LineLimit {
 const repeatIntervalMs = 60_000
 const linesMax = 64
 
+/** Gets a line for the operator, who has to act on it unless `facts` says otherwise. */
+export type Warn = (line: string, facts?: { readonly event: string; readonly needsAction?: boolean }) => void
+
+/** The facts of a warning that an ordinary start, deploy or busy moment can cause. */
+export const routine = { event: 'finding', needsAction: false }
+
 /** Logs warnings for the operator, each at most once a minute. */
 export class OperatorWarnings {
   readonly #env: Pick<Env, 'now'>
@@ -89,11 +95,12 @@ export class OperatorWarnings {
     this.#log = log
   }
 
-  warn(line: string, facts = { event: 'finding' }): void {
+  readonly warn: Warn = (line, facts = { event: 'finding', needsAction: true }) => {
     const now = this.#env.now()
-    if (now - (this.#loggedAt.get(line) ?? Number.NEGATIVE_INFINITY) < repeatIntervalMs) return
+    const key = `${facts.needsAction} ${line}`
+    if (now - (this.#loggedAt.get(key) ?? Number.NEGATIVE_INFINITY) < repeatIntervalMs) return
     if (this.#loggedAt.size >= linesMax) this.#loggedAt.clear()
-    this.#loggedAt.set(line, now)
+    this.#loggedAt.set(key, now)
     this.#log.warn(facts, line)
   }
 }
