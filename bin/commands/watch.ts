@@ -107,5 +107,9 @@ function printBatch({ revision, changes, reset, synced }: Batch<Uint8Array>, out
   // The missed history was compacted: the current state follows.
   if (reset === true && output === 'json') printJson({ revision, reset })
   if (synced === true && output === 'json') printJson({ revision, synced })
-  if (reset === true && output === 'table') printLine('older changes have been compacted; current state:')
+  if (reset !== true || output === 'json') return
+  const notice = 'older changes have been compacted; current state:'
+  // A program that reads the bare values must not take the notice for one.
+  if (output === 'table') printLine(notice)
+  else process.stderr.write(`${notice}\n`)
 }

@@ -2,7 +2,7 @@
 // client uses this to warn of a record that it reads differently, and to prove that a write keeps its unique values or
 // its reference to a parent.
 import { isBytes } from '../../base/bytes.ts'
-import { decodeText, json } from '../../client/values/encoding.ts'
+import { decodeText } from '../../client/values/encoding.ts'
 import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
 import { parseInstant } from '../../protocol/kv/indexes/instant.ts'
 import type { NamedField, ParsedIndex } from '../definition/parse-indexes.ts'
@@ -13,10 +13,10 @@ export function isJsonObject(value: unknown): value is Readonly<Record<string, u
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-/** Returns null for invalid JSON, because all its fields are null. */
+/** Like an index, it accepts bytes that are not UTF-8. Returns null for invalid JSON, all of whose fields are null. */
 export function parseRecord(value: Uint8Array): unknown {
   try {
-    return json.decode(value)
+    return JSON.parse(decodeText(value))
   } catch {
     return null
   }

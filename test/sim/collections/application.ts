@@ -105,7 +105,7 @@ export class Application {
         // Whether an oversized write fails a query that it cannot match is not specified, so there is only one tag.
         const [key, record] = [drawKey(random), random.chance(0.3) ? null : { ...drawRecord(random), tags: ['red'] }]
         if (record === null) tx.in(records).delete(key)
-        else tx.in(records).put(key, record)
+        else tx.in(records).put(key, record, { lease: 0 })
         pending.set(namespace + key, record)
       }
       const query = drawQuery(

@@ -153,7 +153,10 @@ export class Application {
       const watch = db.watch({ key: 'visits' })
       await watch.ready()
       watched.isReady = true
-      for await (const { changes } of watch) for (const { entry } of changes) watched.visits = Number(entry.value)
+      for await (const { changes, reset } of watch) {
+        if (reset) watched.visits = 0
+        for (const { entry } of changes) watched.visits = Number(entry.value)
+      }
     }
     follow().catch((error: Error) => {
       watched.error = error
