@@ -2,7 +2,7 @@
 import { type Codec, connect, StrettoError } from 'stretto'
 
 const endpoints = (process.env['STRETTO_ENDPOINTS'] ?? '127.0.0.1:7001').split(',')
-await using db = connect(endpoints, { strict: true })
+await using db = connect(endpoints)
 
 interface Settings {
   readonly theme: 'dark' | 'light'

@@ -4,7 +4,7 @@ import { connect } from 'stretto'
 import { createQueue } from 'stretto/queue'
 
 const endpoints = (process.env['STRETTO_ENDPOINTS'] ?? '127.0.0.1:7001').split(',')
-await using db = connect(endpoints, { strict: true })
+await using db = connect(endpoints)
 const orders = db.sub<number[]>('orders/', 'json')
 const totals = db.sub<number>('totals/', 'json')
 const billing = createQueue<{ order: string }>(db, 'billing')

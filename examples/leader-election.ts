@@ -5,7 +5,7 @@ const endpoints = (process.env['STRETTO_ENDPOINTS'] ?? '127.0.0.1:7001').split('
 
 /** In production, each worker is a separate process. */
 async function worker(name: string, ticks: number): Promise<void> {
-  await using db = connect(endpoints, { strict: true })
+  await using db = connect(endpoints)
   // Wrong endpoints fail here. From then on, the worker outlasts any outage.
   await db.ready()
   let tick = 0
@@ -29,7 +29,7 @@ async function worker(name: string, ticks: number): Promise<void> {
   }
 }
 
-await using db = connect(endpoints, { strict: true })
+await using db = connect(endpoints)
 const observing = (async () => {
   const leaders: string[] = []
   for await (const leader of db.election('scheduler').observe()) {

@@ -7,7 +7,7 @@ const endpoints = (process.env['STRETTO_ENDPOINTS'] ?? '127.0.0.1:7001').split('
 
 /** Keeps a service registered until it stops. In production, each service is a separate process. */
 async function serve(name: string, address: string, stop: AbortSignal): Promise<void> {
-  await using db = connect(endpoints, { strict: true })
+  await using db = connect(endpoints)
   while (!stop.aborted) {
     try {
       // The client renews the lease. If the process dies, the entry is deleted after the ttl of 5 s.
@@ -23,7 +23,7 @@ async function serve(name: string, address: string, stop: AbortSignal): Promise<
   }
 }
 
-await using db = connect(endpoints, { strict: true })
+await using db = connect(endpoints)
 await using services = await db.mirror({ prefix: 'services/mail/' })
 const show = async (count: number): Promise<void> => {
   await new Promise<void>(resolve => services.on('change', () => services.size === count && resolve()))

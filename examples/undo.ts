@@ -2,7 +2,7 @@
 import { cmp, connect, type Entry, op } from 'stretto'
 
 const endpoints = (process.env['STRETTO_ENDPOINTS'] ?? '127.0.0.1:7001').split(',')
-await using db = connect(endpoints, { strict: true })
+await using db = connect(endpoints)
 const menu = db.namespace('menu/')
 
 await Promise.all([menu.put('soup', '4'), menu.put('bread', '1'), menu.put('cake', '5')])

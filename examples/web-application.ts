@@ -17,7 +17,7 @@ interface Instance {
 
 /** In production, each instance is a separate process. */
 async function startInstance(id: string): Promise<Instance> {
-  const store = await startStore({ id, cluster, dataDir: join(directory, id), strict: true })
+  const store = await startStore({ id, cluster, dataDir: join(directory, id) })
   const server = createServer((_request, response) => {
     store.db.increment('visits').then(
       ({ value }) => response.end(`${id}: visit ${value}`),

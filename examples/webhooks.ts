@@ -22,7 +22,7 @@ interface OrderEvent {
 }
 
 const endpoints = (process.env['STRETTO_ENDPOINTS'] ?? '127.0.0.1:7001').split(',')
-await using client = connect(endpoints, { strict: true })
+await using client = connect(endpoints)
 const db = client.namespace('webhooks/')
 const customers = db.sub<Customer>('customers/', 'json')
 const orders = db.sub<{ item: string }>('orders/', 'json')
