@@ -147,8 +147,8 @@ await t.test('the replacement of an active job is counted, listed and removed', 
 
 await t.test('a namespace needs no separator', async t => {
   await createQueue(db.namespace(Buffer.from('store7')), 'mail').add({}, { id: 'only' })
-  t.match(await run('list', 'mail', '--namespace', 'store7'), { code: 0, out: /only/ })
-  t.match(await run('list', '--namespace', 'store7'), { code: 0, out: /mail/ })
+  t.match(await run('jobs', 'mail', '--namespace', 'store7'), { code: 0, out: /only/ })
+  t.match(await run('--namespace', 'store7'), { code: 0, out: /mail/ })
 })
 
 await store.stop()
