@@ -68,3 +68,43 @@ t.test('the lease and the age of the last contact count a stall', async t => {
   node.step({ kind: 'time' })
   t.ok(core.status.leadsUntil > node.now, 'a reply renews the contact within a heartbeat interval')
 })
+
+t.test('replies that have waited during a pause do not make the state look recent', async t => {
+  const firstReplies = {
+    'an append': (node: SingleCore) => node.reply(2, 1),
+    'a snapshot': (node: SingleCore) => node.receive(2, node.core.status.term, { kind: 'snapshot-reply', installed: 1 })
+  }
+  for (const [subject, replyFirst] of Object.entries(firstReplies)) {
+    const node = leader()
+    const { core, now: contactAt } = node
+    stall(node, 3_000)
+    replyFirst(node)
+    node.now += 1
+    node.reply(2, 1)
+    t.match(core.status, { role: 'leader', quorumContactAt: contactAt }, `the first reply is to ${subject}`)
+
+    const { round, quorumSilentMs } = node.send(2)!
+    t.equal(quorumSilentMs, 3_001, 'followers learn that age too')
+    node.now += 20
+    node.reply(2, 1, { round })
+    t.equal(core.status.quorumContactAt, node.now, 'a reply to an append after the pause is recent')
+  }
+})
+
+t.test('a reply after a pause that is too short for an election counts immediately', async t => {
+  const node = leader()
+  stall(node, defaultConfig.electionTimeoutMsMin - 1)
+  node.reply(2, 1)
+  t.equal(node.core.status.quorumContactAt, node.now)
+})
+
+t.test('a leader that pauses before each reply knows that it has led since the previous one', async t => {
+  const node = leader()
+  for (let pause = 0; pause < 3; pause++) {
+    node.now += heartbeatMs
+    const [repliedAt, { round }] = [node.now - heartbeatMs, node.send(2)!]
+    stall(node, 700)
+    node.reply(2, 1, { round })
+    t.equal(node.core.status.quorumContactAt, repliedAt)
+  }
+})
