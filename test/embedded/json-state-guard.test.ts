@@ -99,6 +99,7 @@ void t.test('a Set that appears later ends the nodes, and corrected code recover
   const directory = t.testdir({})
   const cluster = Object.fromEntries((await freePorts(3)).map((port, at) => [`n${at}`, `127.0.0.1:${port}`]))
   const log = { info() {}, warn() {}, error() {} }
+  t.capture(console, 'error')
   const startAll = (Machine: typeof Chat) =>
     Promise.all(
       Object.keys(cluster).map(async id => {
