@@ -10,7 +10,16 @@ import { UsageError } from '../base/errors/usage-error.ts'
 import { type BackupKeys, type FillRandom, isWrittenWith } from '../storage/backup/encryption.ts'
 import { decryptObject, withEncryption } from './objects/encrypted-store.ts'
 import { readLineage } from './objects/lineage.ts'
-import { headName, hintNames, isClusterId, isObjectName, ownerDirectory, readLogNames } from './objects/object-names.ts'
+import {
+  headName,
+  hintNames,
+  isClusterId,
+  isKeepName,
+  isObjectName,
+  keepPrefix,
+  ownerDirectory,
+  readLogNames
+} from './objects/object-names.ts'
 import { readAhead } from './restore/read-objects.ts'
 import type { RestoreProgress } from './restore/restore-cluster.ts'
 import type { ObjectStore } from './stores/object-store.ts'
@@ -42,7 +51,7 @@ export async function reencryptObjects(
   const headBytes = await raw.get(head)
   if (headBytes === null || !isWrittenWith(key, head, headBytes))
     throw new UsageError(`the cluster does not write ${url} with the first key yet: start all nodes with it first`)
-  const data: string[][] = []
+  const data = [(await raw.list(keepPrefix)).filter(isKeepName)]
   // Other objects under the prefix may belong to somebody else.
   for (const cluster of (await raw.directories('')).filter(isClusterId))
     data.push((await raw.list(`${cluster}/`)).filter(name => isObjectName(name) && name !== head))

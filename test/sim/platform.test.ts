@@ -205,6 +205,48 @@ t.test('with waitForBackup, a cold start is no slower, and writes that arrive to
   t.ok(waiting.uploads >= 1 && waiting.uploads <= 4, `${waiting.uploads} uploads`)
 })
 
+for (const count of [1, 2, 3]) {
+  t.test(`a deploy turns waitForBackup on and off in a cluster of ${count}, under writes`, async t => {
+    const losses = await checkSite(async site => {
+      const running = [await site.start()]
+      while (running.length < count) running.push(await site.start())
+      const ledger = new Ledger(site.fleet.cluster)
+      for (const waitForBackup of [true, false, true]) {
+        for (const old of running.splice(0)) {
+          running.push(await site.start({ ...firstRelease, waitForBackup }))
+          await site.stop(old)
+          await site.call(running.at(-1)!, db => db.put('deployed', ''))
+        }
+      }
+      ledger.pause()
+      return ledger.check()
+    })
+    t.strictSame(losses, [])
+  })
+}
+
+t.test('with waitForBackup, one instance answers no write while the bucket is away for an hour, and then resumes', t =>
+  checkSite(
+    async site => {
+      const { fleet } = site
+      const instance = await site.start()
+      const put = (key: string) => site.call(instance, db => db.put(key, ''))
+      await put('before')
+      fleet.suspendBucket(3_600_000)
+      const endsAt = fleet.cluster.world.now + 3_600_000
+      await t.rejects(put('at once'), { message: /s3:\/\/simulated/ })
+      await fleet.pass(3_000_000)
+      await t.rejects(put('later'), { message: /s3:\/\/simulated/, fate: 'not-applied' })
+      await fleet.pass(endsAt + 30_000 - fleet.cluster.world.now)
+      await put('after')
+      fleet.vanish(instance)
+      const next = await site.start()
+      for (const key of ['before', 'after']) await site.expect(next, key)
+    },
+    { waitsForCopy: true }
+  )
+)
+
 t.test('a cold start after 1,000 earlier ones makes at most 1.2 times the requests of the second', async t => {
   const requestsAfter = (generations: number) =>
     checkSite(async site => {

@@ -69,8 +69,8 @@ t.test('a continuous backup is read only with its key, and only unaltered', asyn
   ] as const) {
     for (const args of [['verify'], ['list'], ['restore', '--data-dir', path()]])
       t.match(await run(keys, 'snapshot', args[0]!, backupTo, ...args.slice(1)), { code: 2, out: '', err: text })
-    await t.rejects(start({ backupTo, restoreFromBackup: true, backupKey: keys ?? undefined }), { message: text })
-    const waiting = await start({ backupTo, ephemeral: true, backupKey: keys ?? undefined })
+    await t.rejects(start({ backupTo, restoreFromBackup: true, ...(keys && { backupKey: keys }) }), { message: text })
+    const waiting = await start({ backupTo, ephemeral: true, ...(keys && { backupKey: keys }) })
     await until('an ephemeral node says why it waits', () => text.test(waiting.status().reasons.join()))
     await waiting.stop()
   }
@@ -101,7 +101,7 @@ t.test('a plain backup is continued encrypted, and its key is changed, without a
   const dataDir = path()
   const revisions: number[] = []
   const serve = async (backupKey: Options['backupKey']): Promise<void> => {
-    const store = await start({ dataDir, backupTo, backupKey })
+    const store = await start({ dataDir, backupTo, ...(backupKey && { backupKey }) })
     revisions.push(await write(store, `${secret} ${revisions.length}`))
     await store.stop()
   }

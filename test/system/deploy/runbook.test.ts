@@ -54,7 +54,7 @@ t.test('an operator follows the runbook', { skip }, async site => {
     machines.set(number, machine)
     await machine.run(`install -D -m 644 -t /etc/stretto certs/ca.crt
       for kind in crt key; do install -o stretto -m 600 certs/n${number}.$kind /etc/stretto/node.$kind; done
-      echo '${blockWith('operate/standalone', 'require-auth: true')}' > /etc/stretto/db.yaml`)
+      echo '${blockWith('operate/standalone', 'tls-ca: /etc/stretto')}' > /etc/stretto/db.yaml`)
   }
 
   async function statusOf(number: number): Promise<NodeStatus> {

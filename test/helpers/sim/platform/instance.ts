@@ -23,6 +23,8 @@ export interface Release {
   readonly secret: string
   readonly oldSecret: string | null
   readonly waitForInit: boolean
+  /** Whether its instances have `--wait-for-backup`. Absent: the case decides. */
+  readonly waitForBackup?: boolean
   /** What keeps its instances from using the bucket, for good. */
   readonly defect?: Defect
   /** Its program awaits calls of the store for this long before it listens. Absent: it listens first. */
