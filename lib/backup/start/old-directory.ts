@@ -8,7 +8,7 @@
 // - The node has left an end mark in the directory, which it does after its last upload.
 // - Its cluster has closed the backup, and the uploaded log reaches the last term that the node has known.
 import { UsageError } from '../../base/errors/usage-error.ts'
-import { routine, type Warn } from '../../node/run/log.ts'
+import { routine, type Warn } from '../../node/warning.ts'
 import type { Term } from '../../raft/types.ts'
 import type { Directory } from '../../storage/log/directory.ts'
 import { endMark, erasureDueMark, hasMark, setMark } from '../lease/directory-marks.ts'

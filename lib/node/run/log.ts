@@ -2,6 +2,7 @@
 import type { Env } from '../../base/env.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 import { formatLogText } from '../../base/text/log-text.ts'
+import type { Warn } from '../warning.ts'
 
 /** Receives the log of a node: a pino logger, `console`, or any other object with these methods. */
 export interface NodeLog {
@@ -77,12 +78,6 @@ export class LineLimit {
 
 const repeatIntervalMs = 60_000
 const linesMax = 64
-
-/** Gets a line for the operator, who has to act on it unless `facts` says otherwise. */
-export type Warn = (line: string, facts?: { readonly event: string; readonly needsAction?: boolean }) => void
-
-/** The facts of a warning that an ordinary start, deploy or busy moment can cause. */
-export const routine = { event: 'finding', needsAction: false }
 
 /** Logs warnings for the operator, each at most once a minute. */
 export class OperatorWarnings {
