@@ -80,6 +80,14 @@ t.test('edit and watch', async t => {
     const watch = ['watch', 'w', '--from-revision', String(revision), ...end, '--', 'cat']
     t.match(await runCli(watch), { code: 1, out: '', err: /^stretto watch: .*compacted.*\n$/ })
   })
+
+  await t.test('a watch of bare values reports compacted changes on stderr', async t => {
+    const watching = new Running(['watch', 'w', '--from-revision', '1', '-o', 'value', ...end])
+    t.teardown(() => watching.stop())
+    await watching.printed(/^2\n$/)
+    await until('the notice', () => watching.err.endsWith('\n'))
+    t.equal(watching.err, 'older changes have been compacted; current state:\n')
+  })
 })
 
 t.test('watch and elect can be started before the cluster', async t => {

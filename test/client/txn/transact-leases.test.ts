@@ -1,8 +1,8 @@
 // A transaction makes an expiring key permanent only if its function says so.
 import { t } from 'tap'
-import type { Entry, Transaction } from '../../lib/client/client.ts'
-import { createCollection } from '../../lib/collection/collection.ts'
-import { collectionTest, errorOf } from '../helpers/sim/sim-collections.ts'
+import type { Entry, Transaction } from '../../../lib/client/client.ts'
+import { createCollection } from '../../../lib/collection/collection.ts'
+import { collectionTest, errorOf } from '../../helpers/sim/sim-collections.ts'
 
 const refusal = { code: 'BAD_REQUEST', fate: 'not-applied', message: 'makes an expiring key permanent' }
 const hold = { cart: 7, seat: 'a1' }
@@ -78,4 +78,18 @@ collectionTest(t, 'contended calls get the lease that an uncommitted call has as
   await Promise.all(Array.from({ length: 40 }, (_, at) => visit(at)))
   const { value, leaseId } = (await db.get('k'))!
   t.strictSame([value, leaseId > 0], ['20', true])
+})
+
+collectionTest(t, 'an entry that is kept beyond its function never shows an unknown lease as 0', async (t, world) => {
+  const { db } = world
+  await db.put('k', '0', { ttl: '1h' })
+  const shown: number[] = []
+  const visit = () =>
+    db.transact(async tx => {
+      const entry = (await tx.get('k'))!
+      void world.sleep(0).then(() => shown.push(entry.leaseId))
+      tx.put('k', String(Number(entry.value) + 1), { ttl: '1h' })
+    })
+  await Promise.all(Array.from({ length: 20 }, visit))
+  t.strictSame([shown.includes(-1), shown.includes(0)], [true, false])
 })
