@@ -75,6 +75,8 @@ for (const [name, { encoding, stored }] of Object.entries(encodings)) {
       [() => config.transact(tx => tx.get('mail')), undecodable],
       [() => config.delete('mail', { previous: true }), `applied, but ${undecodable}`],
       [() => config.get('mail').catch(wrap), /Error: no mail\n +at .*\ncause: the value of 'config\/mail'/s],
+      [() => Promise.any([wrap(1), config.get('mail')]), /AggregateError.*\ncause: the value of 'config\/mail'/s],
+      [() => Promise.allSettled([config.get('mail')]).then(wrap), /no mail.*\ncause: the value of 'config\/mail'/s],
       [() => config.put('mail', valid, { ifRevision: 1 }), /CONDITION_FAILED StrettoError: not applied.*\n +at /],
       [() => config.transact(tx => tx.put('mail', valid, { ifAbsent: true })), /must not exist.*\n +at /]
     ] as const) {
@@ -86,6 +88,19 @@ for (const [name, { encoding, stored }] of Object.entries(encodings)) {
     }
   })
 }
+
+collectionTest(t, 'a worker prints no value, whatever its codec throws', async (t, world) => {
+  const shown = watchConsole(t, world)
+  for (const thrown of [secret, { message: secret }, [secret], Object.freeze(new Error(secret))]) {
+    const decode = (): never => {
+      throw thrown
+    }
+    const queue = createQueue(world.db, `q${queues++}`, { ...codec, decode })
+    await queue.add(1, { id: 'one' })
+    queue.work(() => {}, { attempts: 1 })
+    t.match(await shown(), /^queue 'q\d+', job 'one', attempt 1: its data cannot be decoded$/)
+  }
+})
 
 collectionTest(t, 'a failed live query, listener or asynchronous `decode` prints no value', async (t, world) => {
   const shown = watchConsole(t, world)
