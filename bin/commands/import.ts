@@ -48,6 +48,7 @@ An import can be run again. It takes as long as it needs: --timeout limits the w
 With --into, the file is a table. A cell of CSV is text unless --types says otherwise, and an empty cell is null.
 The types are text, number, boolean, date, utc (a date without a zone that is in UTC), json, and the arrays of PostgreSQL text[] and number[].
 With a question mark, as in bio:text?, an empty cell leaves the field out. Without --types, the command suggests them.
+A row with a time such as 30d in the column (ttl) is deleted after this time.
 It reports each kind of change that it makes to cells, such as a time that loses its microseconds.
 
 Without --into, each line has "key" and "value", or "keyBase64" and "valueBase64"; other fields are ignored with a warning.

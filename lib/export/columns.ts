@@ -19,6 +19,9 @@ export type ColumnTypes = ReadonlyMap<string, ColumnType>
 /** The column for keys that no fields of the records form. It is not a field itself. */
 export const keyColumn = '(key)'
 
+/** The column for the remaining time of the records that expire. It is not a field either. */
+export const ttlColumn = '(ttl)'
+
 /** Joins the columns of a key. */
 export const keySeparator = '/'
 

@@ -8,7 +8,7 @@ import { isUnsortableTime } from '../protocol/kv/indexes/instant.ts'
 import { ColumnChoice } from './column-choice.ts'
 import { type ColumnType, type ColumnTypes, keyColumn, quoteEscaped, type TypeName } from './columns.ts'
 import { exactJsonText, WrittenNumber } from './exact-json.ts'
-import { guardFormulas } from './formula-guard.ts'
+import { type ApostropheChoice, guardFormulas, withoutGuards } from './formula-guard.ts'
 import type { TableRecord } from './table-record.ts'
 
 export interface RowWriter {
@@ -16,8 +16,12 @@ export interface RowWriter {
   survey(record: TableRecord): void
   header(): string
   row(record: TableRecord): string
-  /** Null if the chosen columns do not form the keys. */
-  importTerms(): { readonly key: readonly string[]; readonly types: ColumnTypes } | null
+  /** Call it after the last row. Null if the chosen columns do not form the keys. */
+  importTerms(): {
+    readonly key: readonly string[]
+    readonly types: ColumnTypes
+    readonly apostrophes?: ApostropheChoice | undefined
+  } | null
   /** Says how the written table differs from the records. */
   warnings(): readonly string[]
 }
@@ -91,6 +95,8 @@ export class CsvWriter implements RowWriter {
   /** The columns in their order, once the survey has ended. */
   #layout: readonly (readonly [string, Column])[] | null = null
   #formulas = 0
+  /** Undefined while no cell has an apostrophe that may be a guard. */
+  #apostrophes: ApostropheChoice | undefined
 
   /** @param isExact - Leaves out the apostrophe that keeps a spreadsheet from taking a text for a formula. */
   constructor(isExact: boolean, columns: readonly string[] | null = null) {
@@ -132,7 +138,7 @@ export class CsvWriter implements RowWriter {
     })
     const types = new Map(this.#columns().map(([name, column]) => [name, typeOf(column)]))
     const { key } = this.#choice
-    return key && { key, types }
+    return key && { key, types, apostrophes: this.#apostrophes }
   }
 
   warnings(): readonly string[] {
@@ -145,7 +151,10 @@ export class CsvWriter implements RowWriter {
     if (this.#formulas === 0) return warnings
     const cells = this.#formulas === 1 ? '1 cell has' : `${this.#formulas} cells have`
     const fact = `${cells} an added apostrophe, so that spreadsheets see no formula`
-    return [...warnings, `${fact}: for programs, use stretto export with --exact`]
+    return [
+      ...warnings,
+      `${fact}: import it with --apostrophes remove, and for other programs use stretto export with --exact`
+    ]
   }
 
   #addColumn(name: string): void {
@@ -167,6 +176,7 @@ export class CsvWriter implements RowWriter {
   #textCell(text: string, isQuoted: boolean): string {
     const guarded = this.#isExact ? text : guardFormulas(text)
     if (guarded !== text) this.#formulas++
+    if (withoutGuards(guarded) !== guarded) this.#apostrophes = this.#isExact ? 'keep' : 'remove'
     return cellOf(guarded, isQuoted)
   }
 }

@@ -1,7 +1,7 @@
 // Reads a stored entry as a row of a table.
 import { errorText, UsageError } from '../base/errors/usage-error.ts'
 import { decodeText } from '../client/values/encoding.ts'
-import { keyColumn, quoteEscaped } from './columns.ts'
+import { keyColumn, quoteEscaped, ttlColumn } from './columns.ts'
 import { isFieldMap, parseWithWrittenNumbers } from './exact-json.ts'
 
 export interface TableRecord {
@@ -21,12 +21,19 @@ export function tableRecordOf(namespace: string, storedKey: string | Uint8Array,
     const json = decodeStrictly('value', value)
     const fields = /^\s*\{/.test(json) ? parseWithWrittenNumbers(json).value : null
     if (!isFieldMap(fields)) throw new SyntaxError('its value is not a JSON object')
-    if (Object.hasOwn(fields, keyColumn)) throw new SyntaxError(`it has a field named ${keyColumn}`)
+    for (const name of [keyColumn, ttlColumn])
+      if (Object.hasOwn(fields, name)) throw new SyntaxError(`it has a field named ${name}`)
     return { key, json, fields }
   } catch (error) {
     const key = quoteEscaped(typeof storedKey === 'string' ? storedKey : decodeText(storedKey))
     throw new UsageError(`${key} cannot be a row of a table: ${errorText(error)}`)
   }
+}
+
+/** Adds the remaining time as the last column. */
+export function withTtl({ key, json, fields }: TableRecord, ttl: string): TableRecord {
+  const member = `${Object.keys(fields).length === 0 ? '' : ','}"${ttlColumn}":"${ttl}"`
+  return { key, json: `${json.trimEnd().slice(0, -1)}${member}}`, fields: { ...fields, [ttlColumn]: ttl } }
 }
 
 function decodeStrictly(what: string, bytes: Uint8Array): string {

@@ -22,11 +22,12 @@ async function exportAndImport(writer: RowWriter, records: Records): Promise<Rec
     writer,
     Array.from(records, ([key, record]) => [key, JSON.stringify(record)])
   )
-  const { key: keyColumns, types } = writer.importTerms()!
+  const { key: keyColumns, types, apostrophes } = writer.importTerms()!
   const batches = readRows(Readable.from([Buffer.from(text)]), {
     name: 'FILE',
     into: '',
     keyColumns,
+    apostrophes,
     types: types.size === 0 ? types : parseTypes(typesText(types)),
     fromLine: 1,
     refuse: fault => {
@@ -112,9 +113,19 @@ t.test('an export and an import return the same records', async t => {
       csv.warnings().length === 0
         ? isDeepStrictEqual(fromCsv, records)
         : isDeepStrictEqual(withoutNulls(fromCsv), withoutNulls(records))
-    return isSame && isDeepStrictEqual(fromRows, records)
+    const isGuardUndone = isDeepStrictEqual(await exportAndImport(new CsvWriter(false), records), fromCsv)
+    return isSame && isGuardUndone && isDeepStrictEqual(fromRows, records)
   })
   for (const seed of [1, ...freshSeeds(1)]) await t.resolves(fc.assert(property, { seed, numRuns: 200 }))
+})
+
+t.test('names and texts with apostrophes and formulas return, with and without guards', async t => {
+  const risky = fc.string({ unit: fc.constantFrom(...Array.from(`''';\t\r\n" =+a`)), minLength: 1, maxLength: 6 })
+  const property = fc.asyncProperty(risky, risky, risky, fc.boolean(), async (key, name, text, isExact) => {
+    const records = new Map([[key, { [name]: text, list: [text] }]])
+    return isDeepStrictEqual(await exportAndImport(new CsvWriter(isExact), records), records)
+  })
+  for (const seed of [1, ...freshSeeds(1)]) await t.resolves(fc.assert(property, { seed, numRuns: 500 }))
 })
 
 t.test('a row that looks like the footer of psql returns', async t => {

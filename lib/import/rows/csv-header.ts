@@ -1,6 +1,8 @@
 // Finds the header of a CSV file. It is the first line with all columns of the key, so a title and the delimiter need
 // no guess.
 import { quoteEscaped } from '../../export/columns.ts'
+import { type ApostropheChoice, withoutGuards } from '../../export/formula-guard.ts'
+import { refuseCell } from '../cells/cell-error.ts'
 import type { NullMarker } from '../cells/null-markers.ts'
 import { findColumn } from './column-names.ts'
 import {
@@ -21,6 +23,7 @@ const spacingRowsMax = 100
 export interface CsvOptions {
   readonly keyColumns: readonly string[]
   readonly quoting?: Quoting | undefined
+  readonly apostrophes?: ApostropheChoice | undefined
   readonly nullMarkers?: readonly NullMarker[] | undefined
   /** The name for a first column that has none in the header. */
   readonly firstColumn?: string | undefined
@@ -51,12 +54,22 @@ export function findHeader(beginning: string, options: CsvOptions): CsvHeader {
   if (inOtherCase !== undefined) return checkHeader(inOtherCase, options)
   if (/^\s*(?:row_to_json|to_jsonb?|json_agg)\s/.test(beginning))
     throw new SyntaxError('it begins with the heading that psql prints: run psql with -At')
+  // A column of the key may have an apostrophe.
+  for (const name of widest) if (name !== null) textOfCell(name, options)
   const missing = keyColumns.find(column => findColumn(column, widest) === null)!
   const found = widest.flatMap(name => (name === null ? [] : quoteEscaped(name))).join(', ')
   const unnamed = widest.length > 1 && !widest[0] ? ', and an unnamed first column, which --first-column can name' : ''
   throw new SyntaxError(
     `no header has the column ${quoteEscaped(missing)} of --key; the first row has ${found}${unnamed}`
   )
+}
+
+/** An export adds an apostrophe before a formula, but the apostrophe can also belong to the text. @throws CellError */
+export function textOfCell(cell: string, { apostrophes }: CsvOptions): string {
+  const text = apostrophes === 'keep' ? cell : withoutGuards(cell)
+  if (text === cell || apostrophes === 'remove') return text
+  const choices = 'add --apostrophes remove if an export has added it, or --apostrophes keep if it belongs to the text'
+  refuseCell(cell, `has an apostrophe that may only keep a spreadsheet from running a formula: ${choices}`)
 }
 
 /** Reads each of the first lines with each delimiter. */
@@ -95,8 +108,9 @@ function checkHeader({ syntax, record, title, names }: CsvHeader, options: CsvOp
   return { syntax, record, title: checkTitle(title, record, syntax), names: checkNames(names, options) }
 }
 
-function namesOf({ cells, isQuoted }: CsvRecord, { firstColumn }: CsvOptions): CsvHeader['names'] {
-  const names = cells.map((cell, at) => (isQuoted[at] ? cell : cell.trim() || null))
+function namesOf({ cells, isQuoted }: CsvRecord, { firstColumn, apostrophes }: CsvOptions): CsvHeader['names'] {
+  const written = cells.map((cell, at) => (isQuoted[at] ? cell : cell.trim() || null))
+  const names = apostrophes === 'remove' ? written.map(name => name && withoutGuards(name)) : written
   return firstColumn !== undefined && !names[0] && names.some(Boolean) ? names.with(0, firstColumn) : names
 }
 
@@ -110,12 +124,14 @@ function checkTitle(title: string, header: CsvRecord, syntax: CsvSyntax): string
   throw new SyntaxError(`${fault}: correct --key, or remove the lines above the header`)
 }
 
-function checkNames(names: CsvHeader['names'], { firstColumn }: CsvOptions): CsvHeader['names'] {
+function checkNames(names: CsvHeader['names'], options: CsvOptions): CsvHeader['names'] {
+  const { firstColumn } = options
   if (firstColumn !== undefined && names[0] !== firstColumn)
     throw new SyntaxError('its first column has a name in the header: remove --first-column')
   const seen = new Set<string | null>()
   for (const name of names) {
     if (name !== null && seen.has(name)) throw new SyntaxError(`its header has the column ${quoteEscaped(name)} twice`)
+    if (name !== null) textOfCell(name, options)
     seen.add(name)
   }
   return names
