@@ -119,11 +119,12 @@ t.test('the process outlives the refusal, and still ends at any other unhandled 
     import { ManualLeader } from '${new URL('../helpers/machine/manual-leader.ts', import.meta.url).href}'
     const run = ({ refuse }) => [1, 2].forEach(async () => refuse('NO'))
     const leader = new ManualLeader(defineMachine({ state: {}, commands: { run } }))
-    for (const input of [1, 2]) try { leader.call('run', input) } catch (error) { console.log(error.reason) }
+    const call = input => { try { leader.call('run', input) } catch (error) { console.log(error.reason) } }
+    call(1)
     ${then}`
   const run = (then: string) =>
     spawnSync(process.execPath, ['--import=tsx', '--input-type=module', '-e', program(then)], { encoding: 'utf8' })
-  t.has(run("setImmediate(() => console.log(process.listenerCount('unhandledRejection')))"), {
+  t.has(run("setImmediate(() => [call(2), console.log(process.listenerCount('unhandledRejection'))])"), {
     status: 0,
     stdout: 'rule-failed\nrule-failed\n0\n'
   })
