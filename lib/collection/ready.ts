@@ -43,7 +43,7 @@ export async function awaitIndexes(scope: CollectionScope, options: CallOptions 
 }
 
 /**
- * The first index of a cluster raises its machine version. Just after a start, that may be refused for a moment,
+ * A declaration may need a machine version that rises on demand. Just after a start, that may be refused for a moment,
  * because another member or the backup is still starting.
  */
 async function declareIndexes(
@@ -101,10 +101,8 @@ async function isBuilt(
       'CONDITION_FAILED',
       `the index ${quote(index.name)} is invalid: run \`stretto index rebuild ${status.id}\``
     )
+  // The node would hide this index again, so another declaration would only repeat the loop, without a pause.
   if (status === null && declaration.isEnforced)
-    throw new StrettoError(
-      'PERMISSION_DENIED',
-      'with nodes of 0.5.0, `ready` needs the permission to read the collection'
-    )
+    throw new StrettoError('PERMISSION_DENIED', '`ready` needs the permission to read the collection')
   return status && status.state === 'ready'
 }

@@ -69,7 +69,7 @@ await t.test('while the newest revisions are the steps of a build', async t => {
 
   const file = join(directory, 'snapshot')
   await run(['snapshot', 'save', file])
-  t.match(JSON.parse((await runCommand(['snapshot', 'verify', file])).out), { keys: 4, machineVersion: 5 })
+  t.match(JSON.parse((await runCommand(['snapshot', 'verify', file])).out), { keys: 4, machineVersion: 6 })
   await backedUp()
   for (const source of [[file], [backupTo, '--at', String(last + 2)]]) {
     const { dataDir, advertise } = await optionsFor(join(directoryOf(t), 'restored'))

@@ -51,7 +51,7 @@ export async function undoRecentWrites(context: RunContext, db: Client<Uint8Arra
   context.count('undone transaction', report.undone)
 }
 
-/** The machine version of the last release without indexes. */
+/** The last machine version without indexes, with which a stored cluster may start. */
 export const olderVersion = indexVersion - 1
 
 /** Upgrades the nodes one by one. The first is rolled back once. */

@@ -46,7 +46,6 @@ const rarerFeatures = [
   'transaction conflicts',
   'call fails with oversized-record',
   'call fails with QUOTA_EXCEEDED',
-  'call fails with an older release',
   'index after an upgrade',
   'drop',
   'rebuild',
