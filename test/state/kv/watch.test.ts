@@ -376,6 +376,34 @@ t.test('etcd #15220: progress is reported only after all earlier changes', t => 
   t.end()
 })
 
+t.test('a connection is asked for room only when progress is due, and gets the report once it has room', t => {
+  const harness = new WatchHarness({ sweepMs: 10 })
+  const seen = { questions: 0, reports: 0 }
+  let hasRoom = true
+  const feed = harness.hub.feed({
+    get open() {
+      seen.questions++
+      return hasRoom
+    },
+    events: () => t.fail('nothing changes'),
+    entries: () => t.fail('no state is requested'),
+    progress: () => void seen.reports++,
+    ended: (_, error) => t.fail(error.message)
+  })
+  const rest = { initial: false, previous: false, puts: true, deletes: true, progressMs: 1_000, scan: null }
+  feed.begin(1, packWatch({ from: bytes(''), to: null, after: null, failIfCompacted: true, ...rest }), 1_000)
+  Object.assign(seen, { questions: 0, reports: 0 })
+  harness.run(1_500)
+  t.strictSame(seen, { questions: 1, reports: 1 })
+  hasRoom = false
+  harness.run(1_000)
+  t.equal(seen.reports, 1)
+  hasRoom = true
+  harness.run(20)
+  t.equal(seen.reports, 2)
+  t.end()
+})
+
 t.test('etcd #15271: a watch that resumes at a node that lags waits for its revision', t => {
   const harness = new WatchHarness()
   for (let at = 0; at < 10; at++) harness.put('k', String(at))
