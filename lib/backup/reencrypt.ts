@@ -67,7 +67,8 @@ export async function reencryptObjects(
     // reappears, and the owner removes it again later.
     const bytes = await raw.get(name)
     if (bytes === null || isWrittenWith(key, name, bytes)) return
-    await store.put(name, await decryptObject(url, name, bytes, keys))
+    // The object of `--keep` is empty. An earlier release leaves it alone, so its key may have been given up long ago.
+    await store.put(name, isKeepName(name) ? new Uint8Array() : await decryptObject(url, name, bytes, keys))
     rewritten++
   }
   const bytesOf = (name: string): number => readLogNames([name])[0]?.bytes ?? 0

@@ -208,6 +208,14 @@ t.test('reencrypt waits for the owner, and leaves its head and the objects of ot
   await t.rejects(reencrypt(openBucket().raw), { message: /has no backup/ })
 })
 
+t.test('reencrypt keeps the time of --keep, even if its object has a key that was given up', async t => {
+  const { objects, raw, storeWith, takeKey } = await plainBackup()
+  await storeWith(otherKey).put('keep-1000', new Uint8Array())
+  await takeKey()
+  await reencrypt(raw)
+  t.ok(isWrittenWith(key, 'keep-1000', objects.get('keep-1000')!))
+})
+
 t.test('until reencrypt is complete, a node that has given up the earlier key notices it', async t => {
   const { objects, raw, storeWith, logs, takeKey } = await plainBackup()
   await takeKey()
