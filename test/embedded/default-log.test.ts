@@ -1,7 +1,9 @@
 // A store without the option `log` prints what needs an action, and nothing else.
+import { once } from 'node:events'
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import type { Worker } from 'node:worker_threads'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { type StoreOptions, startStore } from '../../lib/embedded/embed.ts'
@@ -35,7 +37,18 @@ t.test('a backup that fails is printed', async t => {
   writeFileSync(bucket, '')
   await store.db.put('a', '1')
   await until('a line about the backup', () => printed.length > 0)
-  t.match(printed[0], /^startStore: the backup .+\n$/)
+  // An upload, a listing or the removal of old objects may be the first to fail.
+  t.match(printed[0], /^startStore: the .*(backup|old objects).*: .*bucket.*\n$/)
+})
+
+t.test('a fault from which the node recovers is printed', async t => {
+  const { printed, start } = setUp(t)
+  const thread = once(process, 'worker')
+  const store = await start('data', { thread: true })
+  const [worker] = (await thread) as [Worker]
+  await worker.terminate()
+  await store.db.put('a', '1')
+  t.match(printed, [/^startStore: the thread of the node has failed: /])
 })
 
 t.test('the first start, a restore and a restart of an ephemeral store print nothing', async t => {
