@@ -4,8 +4,8 @@
 // the later ones: a state with a flush missing in the middle would look intact. So each flush row names the flush
 // before it, and the header names the newest one. Only the last flush may be missing: the result is an earlier state.
 // The chain begins at the last row that names no predecessor.
-import { StrettoError } from '../../base/errors/errors.ts'
-import { type FlushRow, readFlushRow, revisionOfFlushRow, type StateHeader } from '../rows/row-format.ts'
+import { StrettoError } from '../../../base/errors/errors.ts'
+import { type FlushRow, readFlushRow, revisionOfFlushRow, type StateHeader } from '../../rows/row-format.ts'
 
 /** Takes the flush rows in the order of their revisions. */
 export class FlushChain {
