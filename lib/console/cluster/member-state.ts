@@ -119,7 +119,7 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
 }
 
 /** Lists the members from the status of this node, which is in contact with the leader that it names. */
-function membersWithoutLeader({ members, id, leader, stuckVoters = [] }: NodeStatus): readonly MemberStatus[] {
+function membersWithoutLeader({ members, id, leader, stuckVoters }: NodeStatus): readonly MemberStatus[] {
   return members.map(member => {
     const isLeader = member.id === leader
     const stuck = stuckVoters.find(voter => voter.id === member.id)
