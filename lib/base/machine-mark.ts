@@ -1,7 +1,7 @@
 // Keeps the data and the nodes of a defined machine apart from those of all other machines.
 //
 // The log of a defined machine holds changesets, which another machine would execute as commands, and the reverse. So
-// whatever such a machine stores or offers to a peer has a mark, in a form that releases before 0.8.0 refuse too.
+// whatever such a machine stores or offers to a peer has a mark.
 
 /** A node, or something that a node has written. */
 export interface MachineMark {

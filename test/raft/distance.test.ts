@@ -42,10 +42,10 @@ t.test('distant voters that lose their leader together elect the next one in two
 })
 
 t.test('a leader is elected if one voter with the latest log has all its links, also beside release 0.9.0', async t => {
-  const property = fc.property(plans, fc.nat(), someMembers, someMembers, (plan, choice, notUpgraded, cutOff) => {
+  const property = fc.property(plans, fc.nat(), someMembers, someMembers, (plan, choice, limited, cutOff) => {
     const centre = 1 + (choice % (plan.count - 1))
     const reaches = (from: number, to: number): boolean => from === centre || to === centre || !cutOff.includes(to)
-    runElection({ ...plan, ahead: [...plan.ahead, centre], notUpgraded, reaches })
+    runElection({ ...plan, ahead: [...plan.ahead, centre], limited, reaches })
   })
   fc.assert(property, { numRuns: 3 * runs })
   reportCases(t, 3 * runs)

@@ -2,13 +2,13 @@
 //
 // Keyv joins namespace and key into one name, which is ambiguous: the key `b:c` of the namespace `a` and the key `c` of
 // `a:b` are both `a:b:c`, and with `useKeyPrefix: false` the name has no namespace at all. An entry is still stored
-// under its name, where earlier releases look for it, but its JSON begins with a tag that names its namespace. An entry
-// with the tag of another namespace is never returned, replaced or deleted; if it occupies the name, the new entry goes
-// to the private area of its own namespace. An entry without a tag belongs to every namespace that can name it.
+// under its name, but its JSON begins with a tag that names its namespace. An entry with the tag of another namespace
+// is never returned, replaced or deleted; if it occupies the name, the new entry goes to the private area of its own
+// namespace. An entry without a tag belongs to every namespace that can name it.
 import { type Comparison, cmp, type Entry, type Op, op, type Store } from '../../client/client.ts'
 
 const tagStart = '{"strettoNamespace":'
-/** What the serializers of Keyv produce. Earlier releases can parse it with a tag, too. */
+/** What the serializers of Keyv produce. */
 const taggable = /^\{("value":|"expires":|\}$)/
 /** Sorts after every character that can follow a tag or its beginning. */
 const afterTag = '\x7f'

@@ -1,9 +1,9 @@
 // The stored items of unstorage, which are text or bytes.
 //
-// Bytes are stored as `base64:...`, the form in which unstorage passes them to drivers without raw values and in which
-// earlier releases read them. Bytes that would not fit then are stored as they are. Where the value alone does not show
-// its kind, a second key does, which is written at the same revision. A second key of another revision is left over
-// from an item that an earlier release has replaced, and does not count.
+// Bytes are stored as `base64:...`, the form in which unstorage passes them to drivers without raw values. Bytes
+// that would not fit then are stored as they are. Where the value alone does not show its kind, a second key does,
+// which is written at the same revision. A second key of another revision is left over from an earlier item, and does
+// not count.
 
 import { isUtf8 } from 'node:buffer'
 import { isAnyArrayBuffer } from 'node:util/types'

@@ -1,7 +1,7 @@
 // Distinguishes a location that an operator has chosen for a backup from one that a mistyped URL names.
 //
 // A location is prepared if it holds a backup of any release, or the object `prepared`. Only the name of that object
-// counts. So it needs no key, a change of the key leaves it alone, and earlier releases ignore it.
+// counts. So it needs no key, and a change of the key leaves it alone.
 import { UsageError } from '../../base/errors/usage-error.ts'
 import { readLineageEnd } from '../objects/lineage.ts'
 import { preparedName, probeName } from '../objects/object-names.ts'

@@ -121,8 +121,8 @@ export class IndexDeclaration {
       this.runningBuilds = listed.filter(({ state, hasFigures }) => state === 'building' && hasFigures)
       return newest
     }
-    // A dropped index gets a new id. If the id stays, the node has hidden the index, as those of 0.5.0 do from a user
-    // who may only write. That user could never write if it waited for the build.
+    // A dropped index gets a new id. If the id stays, the node hides the index from this user, who could never
+    // write if it waited for the build.
     await this.#declare(namespace)
     if (this.#failure !== null) this.confirmation = null
     else if (confirmation) confirmation.isEnforced = true

@@ -1,4 +1,4 @@
-// Requests that need a machine version which older nodes do not have.
+// Requests that need a machine version which a new cluster has not activated yet.
 import { sleep } from '../../base/process/sleep.ts'
 import { EtcdError } from '../errors.ts'
 import type { NodeView } from '../node-view.ts'

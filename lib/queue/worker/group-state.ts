@@ -108,7 +108,7 @@ async function stateOf({ store }: JobTable, group: string, revision: number, ans
   const line = inLineOrder(waiting.entries.map(entry => underSettings(candidateOf(entry), settings)))
   const state = { group, revision, status, line, isCut: waiting.more, running, rate: rate?.value, settings }
   try {
-    // A client of 0.2.1 leaves the `held/` key behind when it removes a job, so check that the job still exists.
+    // A visit compares the revision of the job behind `held/`, and stored data can have that key without its job.
     return [{ ...state, holder: held ? await store.get(held.value, { atRevision: revision }) : null }]
   } catch (error) {
     if (hasCode(error, 'COMPACTED')) return []

@@ -22,7 +22,7 @@ import type { TableView } from './table-machine.ts'
 /** A `StateMachine` on sorted tables. A subclass decides what commands and queries mean. */
 export abstract class TableState implements StateMachine {
   readonly owner = 'application'
-  /** The format of the key-value store applies here too, since earlier releases have no tables. */
+  /** The format of the key-value store applies here too. */
   readonly stateFormat = 2
   /** 1 at the beginning, and one more after each executed command. */
   abstract revision: number

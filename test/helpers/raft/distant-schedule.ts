@@ -27,7 +27,7 @@ export class DistantSchedule {
       count: numbers.length,
       seed,
       rates: numbers.map(() => 0.9 + 0.1 * random.below(3)),
-      notUpgraded: numbers.filter(() => random.chance(0.25)),
+      limited: numbers.filter(() => random.chance(0.25)),
       config: { leaseMs: random.chance(0.5) ? leaseMsDefault : 0 }
     }
     const oneWayMs = 5 + random.below(120)

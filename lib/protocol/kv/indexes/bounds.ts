@@ -11,7 +11,6 @@ export const boundRelations = ['gt', 'gte', 'lt', 'lte', 'startsWith'] as const
 /** Strings of at least this length are stored as their beginning and a hash, so they cannot be bounds. */
 export const longStringBytes = 512
 
-/** Clients recognize an older node by this text, so it must not change. */
 export const malformedQueryText = 'the query of an index is malformed, or this version does not know a part of it'
 
 /** A bound compares values, whatever the direction of its field, and selects only values of its own type. */

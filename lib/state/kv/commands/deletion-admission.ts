@@ -31,7 +31,7 @@ import { commandRefusal } from './command-table.ts'
 
 /**
  * The heap for the deletion of one hidden key, beside the bytes of that key. It takes 520 bytes, and the rest is a
- * margin for caches and other changes. Release 0.5.0 took 800, so no deletion is refused that it could execute.
+ * margin for caches and other changes.
  */
 const heapBytesPerKey = 660
 /** The heap of an idle node. */

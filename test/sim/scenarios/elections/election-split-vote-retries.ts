@@ -10,7 +10,7 @@ const oneWayMs = 4
 export function scenario(): void {
   let splits = 0
   for (let seed = 80; seed < 100; seed++) {
-    const { ms, terms } = runElection({ seed, count: 3, oneWayMs, notUpgraded: [2] })
+    const { ms, terms } = runElection({ seed, count: 3, oneWayMs, limited: [2] })
     splits += terms > 1 ? 1 : 0
     check(ms < defaultConfig.electionTimeoutMsMin, 'IL1', () => `seed ${seed}: no leader for ${ms} ms after a crash`)
   }

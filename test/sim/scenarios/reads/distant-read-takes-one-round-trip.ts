@@ -14,7 +14,7 @@ export function scenario(): void {
 
 /** Leader 1 replaces the voters 2 and 3 by 4 and 5, and 6 stays a learner. No write ends, so the change stays joint. */
 function startJointCluster(oneWayMs: number, leaseMs: number): DelayedCluster {
-  const options = { count: 6, learners: [4, 5, 6], notUpgraded: [3, 4], config: { leaseMs } }
+  const options = { count: 6, learners: [4, 5, 6], limited: [3, 4], config: { leaseMs } }
   const cluster = new DelayedCluster(options, { writeMs: Number.POSITIVE_INFINITY, oneWayMs })
   const leader = cluster.member(1)
   cluster.campaign(leader)
