@@ -69,3 +69,25 @@ t.test('a ttl that is no number is refused, and an empty one means no expiry', a
   for (const ttl of ['', false, null, undefined, 0, '0']) t.equal(await expires(ttl), false)
   for (const ttl of [60, '60']) t.equal(await expires(ttl), true)
 })
+
+t.test('a time or a size with a unit is refused when the adapter is created', async t => {
+  const adapters: Record<string, (options: object) => unknown> = {
+    cacheMaxMemorySize: options => createCacheHandler(() => db, options),
+    distributedLease: async options => (await schedule(db, 'job', '0 3 * * *', () => {}, options)).destroy(),
+    heartbeatInterval: options => createAdapter(db, options),
+    heartbeatTimeout: options => createAdapter(db, options)
+  }
+  for (const [name, create] of Object.entries(adapters)) {
+    const refusal = { code: 'BAD_REQUEST', message: new RegExp(`^${name} must be a number`) }
+    await t.rejects(async () => await create({ [name]: '50m' }), refusal, name)
+  }
+})
+
+t.test('a session store with an empty ttl keeps its sessions for the default time', async t => {
+  for (const ttl of ['', false, 0] as number[]) {
+    const sessions = new SessionStore(db, { ttl })
+    await new Promise(resolve => sessions.set('ada', { cookie: {} } as never, resolve))
+    const { leaseId } = (await db.get('sessions/ada'))!
+    t.ok((await db.leases.ttl(leaseId))!.ttl >= 86_400_000)
+  }
+})

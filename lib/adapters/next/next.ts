@@ -1,6 +1,7 @@
 // A cache handler for Next.js: each instance keeps its own caches, and all follow what one of them revalidates.
 import { rejectUnknownOptions } from '../../base/arguments.ts'
 import type { AnyStore } from '../any-store.ts'
+import { asNumber } from '../lease-ttl.ts'
 import { NextCaches } from './caches.ts'
 import { defineCacheHandler } from './handler.ts'
 import type { CacheHandler } from './interfaces.ts'
@@ -37,5 +38,6 @@ export function createCacheHandler(
 ): CacheHandler {
   rejectUnknownOptions(options, ['prefix', 'cacheMaxMemorySize'])
   const { prefix = 'next/', cacheMaxMemorySize = cacheMaxMemorySizeDefault } = options
+  asNumber(cacheMaxMemorySize, 'cacheMaxMemorySize')
   return defineCacheHandler(open, prefix, () => NextCaches.load(cacheMaxMemorySize))
 }

@@ -6,6 +6,7 @@ import type { Adapter, ClusterAdapterOptions } from 'socket.io-adapter'
 import { rejectUnknownOptions } from '../../base/arguments.ts'
 import { pooledBinary } from '../../client/values/encoding.ts'
 import type { AnyStore } from '../any-store.ts'
+import { asNumber } from '../lease-ttl.ts'
 import { ThrottledWarnings } from '../throttled-warnings.ts'
 import { defineAdapter, type StoredSession } from './adapter.ts'
 import { deserialize } from './deserialize.ts'
@@ -35,6 +36,7 @@ const startMsMax = 5_000
 export async function createAdapter(db: AnyStore, options: AdapterOptions = {}): Promise<typeof Adapter> {
   rejectUnknownOptions(options, ['prefix', 'heartbeatInterval', 'heartbeatTimeout'])
   const { prefix = 'socket.io/', ...heartbeats } = options
+  for (const [name, ms] of Object.entries(heartbeats)) asNumber(ms, name)
   const library = await import('socket.io-adapter')
   const warnings = new ThrottledWarnings()
   const channel = new MessageChannel(db.sub(`${prefix}messages/`, pooledBinary), warnings)
