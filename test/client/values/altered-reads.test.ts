@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { deserialize, serialize } from 'node:v8'
 import { t } from 'tap'
-import type { Entry, Transaction } from '../../../lib/client/client.ts'
+import { type Entry, op, type Transaction } from '../../../lib/client/client.ts'
 import { createCollection } from '../../../lib/collection/collection.ts'
 import { createQueue } from '../../../lib/queue/queue.ts'
 import { receiptKey } from '../../../lib/undo/writes/receipt.ts'
@@ -38,6 +38,19 @@ collectionTest(t, 'a text client reads the binary values of reserved keys, but w
   t.match(await errorOf(db.update(receiptKey, text => text!)), refusal)
   t.match(await errorOf(db.transact(async tx => tx.put(receiptKey, (await tx.get(receiptKey))!.value))), refusal)
   await t.resolves(db.update('text', () => '\ufffd'))
+})
+
+collectionTest(t, 'a text client does not damage jobs by copying their namespace', async (t, { db }) => {
+  const [source, target] = [db.namespace('old/'), db.namespace('new/')]
+  await createQueue(source, 'mails', 'bytes').add(Uint8Array.of(0xff))
+  const { key, value } = (await source.range().toArray()).find(entry => entry.value.includes('\ufffd'))!
+  const refusal = { code: 'BAD_REQUEST', message: "not UTF-8: read them with the encoding 'bytes'" }
+  t.match(await errorOf(target.put(key, value)), refusal)
+  t.match(await errorOf(target.put(key, value, { ifAbsent: true })), refusal)
+  t.match(await errorOf(target.txn().then(op.put(key, value)).commit()), refusal)
+  t.match(await errorOf(target.transact(tx => tx.put(key, value))), refusal)
+  t.equal(await target.count(), 0)
+  await t.resolves((await target.election('speaker').campaign('\ufffd')).release())
 })
 
 collectionTest(t, 'a dependant with bytes that are not UTF-8 is not left behind silently', async (t, { db }) => {
