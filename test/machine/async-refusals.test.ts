@@ -117,16 +117,19 @@ t.test('the process outlives the refusal, and still ends at any other unhandled 
   const program = (then: string): string => `
     import { defineMachine } from '${new URL('../../lib/machine/machine.ts', import.meta.url).href}'
     import { ManualLeader } from '${new URL('../helpers/machine/manual-leader.ts', import.meta.url).href}'
-    const run = ({ refuse }) => [1, 2].forEach(async () => refuse('NO'))
+    const check = async refuse => refuse('NO')
+    const run = ({ refuse }) => [1, 2].forEach(async () => void (await check(refuse)))
     const leader = new ManualLeader(defineMachine({ state: {}, commands: { run } }))
     const call = input => { try { leader.call('run', input) } catch (error) { console.log(error.reason) } }
     call(1)
     ${then}`
   const run = (then: string) =>
     spawnSync(process.execPath, ['--import=tsx', '--input-type=module', '-e', program(then)], { encoding: 'utf8' })
-  t.has(run("setImmediate(() => [call(2), console.log(process.listenerCount('unhandledRejection'))])"), {
-    status: 0,
-    stdout: 'rule-failed\nrule-failed\n0\n'
-  })
-  t.match(run("Promise.reject(new Error('of the application'))"), { status: 1, stderr: /of the application/ })
+  const later = `
+    await new Promise(setImmediate)
+    call(2)
+    await new Promise(setImmediate)
+    console.log(process.listenerCount('unhandledRejection'))`
+  t.has(run(later), { status: 0, stdout: 'rule-failed\nrule-failed\n0\n' })
+  t.match(run("call(2); Promise.reject(new Error('of the application'))"), { status: 1, stderr: /of the application/ })
 })
