@@ -46,6 +46,8 @@ t.test('a string is no prefix of tuples', async t => {
 t.test('a bound must not have a date or a number in another form', async t => {
   const cases: [RowKey[], RowKey, RegExp][] = [
     [dated, ['7', new Date(2).toJSON()], /a bound has a string where the keys of rows have a date/],
+    [dated, ['7', String(new Date(2))], /a string where .* a date/],
+    [dated, ['7', new Date(2).toUTCString()], /a string where .* a date/],
     [dated, ['7', 2], /a number where .* a date/],
     [numbered, ['7', '-2'], /a string where .* a number/],
     [numbered, ['7', new Date(2)], /a date where .* a number/],
@@ -61,6 +63,8 @@ t.test('a bound must not have a date or a number in another form', async t => {
 t.test('other bounds are accepted, also in a table with keys of several types', async t => {
   const cases: [RowKey[], Selection, number[]][] = [
     [dated, { after: ['7', new Date(2)] }, [2]],
+    [dated, { from: ['7', 0] }, [0, 1, 2]],
+    [dated, { after: ['7', -Infinity] }, [0, 1, 2]],
     [dated, { from: ['6', '1'] }, [0, 1, 2]],
     [numbered, { from: ['7', ''], to: ['7', 3] }, [0, 1]],
     [['2027-01', '2027-02'], { after: '2027-01' }, [1]],
@@ -70,4 +74,13 @@ t.test('other bounds are accepted, also in a table with keys of several types', 
     [[], { prefix: 'a', from: '1' }, []]
   ]
   for (const [keys, selection, expected] of cases) t.strictSame(select(keys, selection), expected)
+})
+
+t.test('a selection that finds a row with the types of its bounds scans only once', async t => {
+  const leader = new ManualLeader(machine)
+  leader.call('fill', dated)
+  const { rows } = leader.state
+  const scan = t.capture(rows, 'scan', rows.scan)
+  for (const query of ['list', 'page']) leader.query(query, { from: dated[1], to: ['7', new Date(9)] })
+  t.equal(scan.calls.length, 2)
 })
