@@ -76,7 +76,7 @@ export interface CollectionOptions<Indexes = NamedIndexes, Unique = NamedIndexes
   /**
    * Whether keys with a further slash, such as `1/contacts/9`, are records. If false, indexes, ranges and watches leave
    * them out, and calls refuse them.
-   * @defaultValue true, with a warning if the client opens another collection inside this one
+   * @defaultValue true, but a client refuses to open another collection inside this one unless you give the option
    */
   readonly nested?: boolean | undefined
 }
