@@ -3,7 +3,7 @@ import { lots } from '$lib/server/auction'
 import type { RequestHandler } from './$types'
 
 export const GET: RequestHandler = () => {
-  const watch = lots.watch({ latest: true })
+  const watch = lots.watch({ latest: true, lost: 'reset' })
   const events = new ReadableStream({
     // The page may have missed changes before it connected, or the store may have been restored from a backup.
     async start(stream) {
