@@ -124,12 +124,26 @@ await t.test('schedules are listed and removed, and a remembered id is freed', a
   await until('the job is completed', async () => (await upkeep.get('once')) === null)
   await worker.stop()
   t.match((await run('schedules', 'upkeep', '-o', 'table')).out, /purge.*0 3 1 1 \* \(Asia\/Tokyo\).*-12-31T18:00:00/)
+  t.match((await run('jobs', 'upkeep', '-o', 'table')).out, /purge.*delayed \(schedule\)/)
+  for (const verb of ['remove', 'cancel'])
+    t.match(await run(verb, 'upkeep', 'purge'), { code: 2, err: /is a schedule: 'stretto queue unschedule'/ })
   t.match(
     [await run('unschedule', 'upkeep', 'once'), await run('unschedule', 'upkeep', 'purge')],
     [{ code: 3 }, { code: 0 }]
   )
   t.match(await run('remove', 'upkeep', 'once'), { code: 0 })
   t.match(await upkeep.add(2, { id: 'once' }), { added: true })
+})
+
+await t.test('the last run of a removed schedule can be cancelled', async t => {
+  const polls = createQueue(db, 'poll')
+  await polls.schedule('feed', 1, { every: '1h' })
+  const worker = polls.work(() => new Promise(() => {}))
+  await until('an active run', async () => (await polls.counts()).active === 1)
+  t.match(await run('cancel', 'poll', 'feed'), { code: 2 })
+  t.match([await run('unschedule', 'poll', 'feed'), await run('cancel', 'poll', 'feed')], [{ code: 0 }, { code: 0 }])
+  t.equal(await polls.get('feed'), null)
+  await worker.stop({ timeout: 0 })
 })
 
 await t.test('the replacement of an active job is counted, listed and removed', async t => {
