@@ -10,6 +10,7 @@ export interface Rights {
   /** Everything is allowed. */
   readonly root: boolean
   readonly admin: boolean
+  readonly roles: readonly string[]
   readonly read: KeyRanges
   readonly write: KeyRanges
   /** The keys for which the user may declare and drop indexes. */
@@ -24,6 +25,7 @@ export const unknownUser: Rights = {
   user: null,
   root: false,
   admin: false,
+  roles: [],
   read: nothing,
   write: nothing,
   index: nothing
@@ -34,6 +36,7 @@ export const nodeItself: Rights = {
   user: '',
   root: true,
   admin: true,
+  roles: [rootRole],
   read: everything,
   write: everything,
   index: everything
@@ -47,6 +50,7 @@ export function rightsOf(user: string, roles: ReadonlyMap<string, readonly Permi
     user,
     root: false,
     admin: permissions.some(permission => permission.access === access.admin),
+    roles: [...roles.keys()],
     read: rangesFor(permissions, access.read),
     write: rangesFor(permissions, access.write),
     index: rangesFor(permissions, access.index)

@@ -291,7 +291,8 @@ t.test('users survive a flush, a restart and a snapshot', async t => {
   for (const stateName of ['kept', 'copy']) {
     const again = await newBed(stateName)
     t.same(await again.read(root, ...questions), before, stateName)
-    await t.rejects(again.read(eve, { op: 'authRoles', name: 'own' }), { code: 'PERMISSION_DENIED' })
+    t.same((await again.read(eve, { op: 'authRoles', name: 'own' }))[1], before[3], 'a user may read its own role')
+    await t.rejects(again.read(eve, { op: 'authRoles', name: 'root' }), { code: 'PERMISSION_DENIED' })
     await again.close()
   }
 })
