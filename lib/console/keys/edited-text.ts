@@ -1,5 +1,6 @@
 // The text of a value as it is shown and edited. Saving changes only what the user has changed, not the form
 // of JSON or line ends.
+import { diffArrays } from 'diff'
 
 interface EditedText {
   /** What the text area begins with. */
@@ -65,24 +66,23 @@ function replaceOutsideStrings(json: string, pattern: RegExp, replace: (found: s
 }
 
 /**
- * Restores the stored line endings in an edited text, since a textarea has only line feeds. The parts before and after
- * the change stay exactly as stored, even with mixed line endings.
+ * Restores the stored line ends in an edited text, since a textarea has only line feeds. Each line that stays keeps its
+ * own end, and a changed or new line gets that of the line whose place it takes.
  */
 function withLineEnds(edited: string, stored: string): string {
-  if (!stored.includes('\r\n')) return edited
-  const before = stored.split('\n')
-  const after = edited.split('\n')
-  const plain = before.map(line => line.replace(/\r$/, ''))
-  const lengthMax = Math.min(before.length, after.length)
+  const storedEnds = stored.match(/\r\n?|\n/g) ?? ['\n']
+  // The comparison takes seconds if thousands of lines have changed.
+  if (new Set(storedEnds).size === 1) return edited.replaceAll('\n', storedEnds[0])
+  const lines = edited.split('\n')
+  const places: number[] = []
+  let next = 0
   let start = 0
-  while (start < lengthMax && plain[start] === after[start]) start++
-  let end = 0
-  while (end < lengthMax - start && plain.at(-1 - end) === after.at(-1 - end)) end++
-  const changed = after.slice(start, after.length - end).map((line, at) => {
-    const old = before[start + at]
-    const isSameLine = after.length === before.length && old !== undefined
-    const isLast = start + at === after.length - 1
-    return isLast || (isSameLine && !old.endsWith('\r')) ? line : `${line}\r`
-  })
-  return [...before.slice(0, start), ...changed, ...before.slice(before.length - end)].join('\n')
+  for (const { added, removed, count } of diffArrays(stored.split(/\r\n?|\n/), lines)) {
+    if (!added) [start, next] = [next, next + count]
+    if (removed) continue
+    for (let at = 0; at < count; at++) places.push(start + at)
+    start = next
+  }
+  const endOf = (at: number): string => storedEnds[places[at]!] ?? storedEnds.at(-1)!
+  return lines.map((line, at) => (at === lines.length - 1 ? line : line + endOf(at))).join('')
 }

@@ -64,3 +64,11 @@ t.test('an edited text keeps the line ends of Windows', async t => {
   t.equal(editText('a\r\nb\r\n').toStored('a\nc\n'), 'a\r\nc\r\n')
   t.equal(editText('a\nb\n').toStored('a\nc\n'), 'a\nc\n')
 })
+
+t.test('each line that an edit leaves alone keeps its own end', async t => {
+  t.equal(editText('a\rb\nline3').toStored('a\nb\nline4'), 'a\rb\nline4')
+  t.equal(editText('a\rb\rc').toStored('a\nB\nc\nd'), 'a\rB\rc\rd')
+  const { toStored } = editText('a\r\nb\nc\rd\ne\r\n')
+  t.equal(toStored('A\nnew\nb\nc\nd\nE\n'), 'A\r\nnew\nb\nc\rd\nE\r\n')
+  t.equal(toStored('b\nc\ne\n'), 'b\nc\re\r\n')
+})
