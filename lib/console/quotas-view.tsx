@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import { errorText } from '../base/errors/usage-error.ts'
 import { formatSize, parseSize } from '../base/text/size-text.ts'
 import type { QuotaInfo } from '../client/client.ts'
-import { Fault, Table } from './elements/components.tsx'
+import { Button, Fault, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 import { displayKey, toPath } from './keys/key-path.ts'
@@ -25,14 +25,17 @@ export function QuotasView({ session: { db } }: ViewProps) {
   const save = (event: SubmitEvent): void => {
     event.preventDefault()
     const fields = new FormData(event.currentTarget as HTMLFormElement)
-    const size = fields.get('size') as string
-    const keys = fields.get('keys') as string
-    change(async () =>
-      db.quotas.set(fields.get('prefix') as string, {
-        maxBytes: size === '' ? undefined : parseSize(size),
-        maxKeys: keys === '' ? undefined : Number(keys)
-      })
-    )
+    const [prefix, size, keys] = ['prefix', 'size', 'keys'].map(name => fields.get(name)) as [string, string, string]
+    change(async () => {
+      // `set` replaces both limits.
+      const old = (await db.quotas.list()).find(quota => displayKey(quota.prefix) === prefix)
+      const maxBytes = limitOf(size, old?.maxBytes, parseSize)
+      await db.quotas.set(prefix, { maxBytes, maxKeys: limitOf(keys, old?.maxKeys, Number) })
+    })
+  }
+  const remove = ({ prefix }: QuotaInfo): void => {
+    if (confirm(`Delete the quota of ${displayKey(prefix) || 'all keys'}? The keys stay.`))
+      change(() => db.quotas.delete(prefix))
   }
   return (
     <>
@@ -43,29 +46,25 @@ export function QuotasView({ session: { db } }: ViewProps) {
         {data !== null && data.length > 0 && (
           <Table columns={['Keys below', 'Size', 'Number', '']}>
             {data.map(quota => (
-              <Row
-                key={toPath(quota.prefix)}
-                quota={quota}
-                remove={() => change(() => db.quotas.delete(quota.prefix))}
-              />
+              <Row key={toPath(quota.prefix)} quota={quota} remove={() => remove(quota)} />
             ))}
           </Table>
         )}
         <form class="tools" onSubmit={save}>
           <input name="prefix" placeholder="prefix, empty for all keys" aria-label="Prefix" />
           <input name="size" placeholder="size, such as 10MiB" aria-label="Size" />
-          <input
-            name="keys"
-            placeholder="number of keys"
-            aria-label="Number of keys"
-            inputMode="numeric"
-            pattern="\d*"
-          />
+          <input name="keys" placeholder="number of keys" aria-label="Number of keys" pattern="\d*|none" />
           <button>Set quota</button>
         </form>
+        <p class="quiet">An empty field keeps its limit, and "none" removes it.</p>
       </section>
     </>
   )
+}
+
+function limitOf(text: string, old: number | null | undefined, parse: (text: string) => number): number | undefined {
+  if (text === '') return old ?? undefined
+  return text === 'none' ? undefined : parse(text)
 }
 
 function Row({ quota, remove }: { readonly quota: QuotaInfo; readonly remove: () => void }) {
@@ -83,9 +82,7 @@ function Row({ quota, remove }: { readonly quota: QuotaInfo; readonly remove: ()
         <Use use={keys} limit={maxKeys} format={formatNumber} />
       </td>
       <td>
-        <button type="button" class="plain" onClick={remove}>
-          Delete
-        </button>
+        <Button text="Delete" click={remove} />
       </td>
     </tr>
   )
