@@ -6,7 +6,9 @@ import { BackupView } from './backup-view.tsx'
 import { ClusterView } from './cluster/cluster-view.tsx'
 import { StaleDataNotice } from './cluster/stale-data-notice.tsx'
 import { CollectionsView } from './collections/collections-view.tsx'
+import { Button, Fault, Refusal } from './elements/components.tsx'
 import { visibleText } from './elements/format.ts'
+import { usePolling } from './elements/polling.ts'
 import { KeysView } from './keys/keys-view.tsx'
 import { LeasesView } from './locks/leases-view.tsx'
 import { LocksView } from './locks/locks-view.tsx'
@@ -22,19 +24,20 @@ interface Tab {
   readonly view: ComponentType<ViewProps>
   /** Absent if the tab applies to every cluster. */
   readonly needs?: ConsoleMachineKind
+  readonly forAdmins?: true
 }
 
 const views: Readonly<Record<string, Tab>> = {
   cluster: { title: 'Cluster', view: ClusterView },
-  traffic: { title: 'Traffic', view: TrafficView },
+  traffic: { title: 'Traffic', view: TrafficView, forAdmins: true },
   machine: { title: 'Machine', view: MachineView, needs: 'defined' },
   keys: { title: 'Keys', view: KeysView, needs: 'key-value' },
   collections: { title: 'Collections', view: CollectionsView, needs: 'key-value' },
   leases: { title: 'Leases', view: LeasesView, needs: 'key-value' },
   locks: { title: 'Locks', view: LocksView, needs: 'key-value' },
   queues: { title: 'Queues', view: QueuesView, needs: 'key-value' },
-  quotas: { title: 'Quotas', view: QuotasView, needs: 'key-value' },
-  backup: { title: 'Backup', view: BackupView }
+  quotas: { title: 'Quotas', view: QuotasView, needs: 'key-value', forAdmins: true },
+  backup: { title: 'Backup', view: BackupView, forAdmins: true }
 }
 
 /**
@@ -64,29 +67,52 @@ function Console() {
   const [session, setSession] = useState<ConsoleSession | null>(null)
   const [needsLogin, setNeedsLogin] = useState(false)
   const [fault, setFault] = useState<string | null>(null)
-  const [machineKind, setMachineKind] = useState<ConsoleMachineKind | null>(null)
   const hash = useHash()
-
+  const showForm = (reason: string | null): void => {
+    setSession(null)
+    setNeedsLogin(true)
+    setFault(reason)
+  }
   const open = async (credentials: ConsoleLogin): Promise<void> => {
     const next = new ConsoleSession(credentials)
     try {
       await next.checkLogin()
-      // This also learns the members, which must be known before the node of this page fails, whichever view is open.
-      void next.machineKind().then(setMachineKind)
+      next.onRefused = () =>
+        showForm(`${next.hasLogin ? 'Your login has ended' : 'The cluster needs a login'}. Log in to continue.`)
       setSession(next)
     } catch (error) {
       next.close()
-      setNeedsLogin(true)
-      if (credentials !== null) setFault((error as Error).message)
+      showForm(credentials === null ? null : (error as Error).message)
     }
   }
   useEffect(() => void open(null), [])
-
   if (session === null)
     return needsLogin ? <LoginForm fault={fault} login={open} /> : <p class="quiet wait">Connecting …</p>
+  const logOut = (): void => {
+    session.close()
+    showForm(null)
+  }
+  return <Page session={session} hash={hash} logOut={logOut} />
+}
+
+function Page({
+  session,
+  hash,
+  logOut
+}: Pick<ViewProps, 'session'> & { readonly hash: string; logOut(this: void): void }) {
+  const [machineKind, setMachineKind] = useState<ConsoleMachineKind | null>(null)
+  // This also learns the members, which must be known before the node of this page fails, whichever view is open.
+  useEffect(() => void session.machineKind().then(setMachineKind), [])
   const [, wanted, path = ''] = /^#\/(\w+)\/?(.*)$/.exec(hash) ?? []
   const tabs = Object.entries(views).filter(([, { needs }]) => needs === undefined || needs === machineKind)
-  const [name, { view: View }] = tabs.find(([id]) => id === wanted) ?? tabs[0]!
+  const [name, { view: View, needs, forAdmins }] = tabs.find(([id]) => id === wanted) ?? tabs[0]!
+  const { data, error } = usePolling(() => session.refreshAccess(machineKind).then(() => machineKind), 60_000, [
+    name,
+    machineKind
+  ])
+  const { user, isAdmin } = session.access
+  // The view of the cluster must also appear while no node can say what the user may do.
+  const isWaiting = data === null && error === null && (needs ?? forAdmins) !== undefined
   return (
     <>
       <header>
@@ -100,11 +126,20 @@ function Console() {
             </a>
           ))}
         </nav>
-        {session.user !== null && <span class="quiet user">{session.user}</span>}
+        <span class="quiet user">{user ?? (session.hasLogin && 'logged in with a token')}</span>
+        {session.hasLogin && <Button text="Log out" click={logOut} />}
       </header>
       <main>
         <StaleDataNotice session={session} />
-        <View key={name} session={session} path={path} machineKind={machineKind} />
+        {isWaiting ? (
+          <p class="quiet">Loading …</p>
+        ) : !forAdmins || isAdmin ? (
+          <View key={name} session={session} path={path} machineKind={machineKind} />
+        ) : machineKind === 'key-value' ? (
+          <Refusal permission="admin" />
+        ) : (
+          <Fault text="This needs the adminToken of the cluster. Log out, and log in with it." variant="card" />
+        )}
       </main>
     </>
   )

@@ -177,8 +177,7 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await db.auth.addUser('root', 'a long password')
   await db.auth.grantRole('root', 'root')
   await db.auth.enable()
-  await page.evaluate('location.reload()')
-  await page.shows('Password or token')
+  await page.shows('The cluster needs a login')
   await page.evaluate(`
     document.querySelector('[name=user]').value = 'root'
     document.querySelector('[name=secret]').value = 'a long password'
@@ -197,6 +196,9 @@ t.test('the console outlives the node of its page, and calls no node alive if no
   t.notMatch(await page.evaluate("document.querySelector('article:has(.bad)').innerText"), /Make leader/)
   await page.click('Traffic')
   await page.shows('All nodes')
+  await page.click('Backup')
+  await page.click('Download a backup')
+  await page.shows('complete and unaltered')
   await page.click('Cluster')
   await cluster.node('n2').stop()
   await page.shows('1 alive')
@@ -226,7 +228,7 @@ t.test('the console warns of an open node, and asks for a login at a closed one'
     await cluster.node('n1').stop()
     await cluster.start('n1', { args }).ready()
   }
-  await restart('--listen', address.replace('127.0.0.1', '0.0.0.0'), '--insecure')
+  await restart('--listen', address.replace('127.0.0.1', '0.0.0.0'), '--insecure', '--no-require-auth')
   const page = await OpenedPage.open(t, chromiumFile!, `http://${address}/`)
   await page.shows('Open to any machine that reaches n1')
 

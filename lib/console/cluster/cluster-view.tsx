@@ -44,7 +44,7 @@ export function ClusterView({ session, machineKind }: ViewProps) {
               key={state.member.id + state.member.incarnation}
               state={state}
               replaces={members.some(({ member }) => member.id === state.member.id && member.role !== 'waiting')}
-              change={(data.tolerates ?? 0) < 0 ? null : setChange}
+              change={session.access.isAdmin && (data.tolerates ?? 0) >= 0 ? setChange : null}
               lead={lead}
             />
           ))}
@@ -95,7 +95,7 @@ interface MemberProps {
   readonly state: MemberState
   /** A member has this id: a waiting node takes its place. */
   readonly replaces: boolean
-  /** Null without a majority, which every change needs. */
+  /** Null without a majority or the permission `admin`, which every change needs. */
   readonly change: ((change: PlannedChange) => void) | null
   readonly lead: (id: string) => void
 }

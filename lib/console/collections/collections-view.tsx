@@ -9,7 +9,7 @@ import { IndexTable } from './index-table.tsx'
 import { RecordsCard } from './records-card.tsx'
 import { addressOf, parseSelection } from './selection.ts'
 
-export function CollectionsView({ session: { db }, path }: ViewProps) {
+export function CollectionsView({ session: { db, access }, path }: ViewProps) {
   const [changes, setChanges] = useState(0)
   const { data, error } = usePolling(() => listIndexes(db), 2_000, [db, changes])
   const names = [...new Set(data?.map(collectionText))].sort()
@@ -52,6 +52,7 @@ export function CollectionsView({ session: { db }, path }: ViewProps) {
             db={db}
             indexes={indexesOf(chosen)}
             namespace={namespace}
+            mayChange={access.isAdmin || access.may('index', { prefix: chosen.split('*', 1)[0]! })}
             changed={() => setChanges(count => count + 1)}
           />
         </details>

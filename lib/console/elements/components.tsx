@@ -45,14 +45,33 @@ export function Button({ text, click }: { readonly text: string; readonly click:
   )
 }
 
-export function NamespaceInput({ changed }: { readonly changed: (namespace: string) => void }) {
+/** Names a permission that the user lacks. Without `keys`, it is one for the whole cluster. */
+export function Refusal({ permission, keys }: { readonly permission: string; readonly keys?: string }) {
+  const scope = keys === undefined ? '' : ` for ${keys === '' ? 'some keys' : keys}`
+  const next = 'Log in as another user, or ask an administrator for "stretto role grant-permission".'
+  return <p class="card warn">{`This needs the permission ${permission}${scope}. ${next}`}</p>
+}
+
+interface NamespaceInputProps {
+  readonly value: string
+  readonly offered: readonly string[]
+  readonly changed: (namespace: string) => void
+}
+
+export function NamespaceInput({ value, offered, changed }: NamespaceInputProps) {
   return (
-    <input
-      type="search"
-      placeholder="namespace, such as team-a/"
-      aria-label="Namespace"
-      onInput={event => changed(event.currentTarget.value)}
-    />
+    <div class="tools">
+      <input
+        type="search"
+        placeholder="namespace, such as team-a/"
+        aria-label="Namespace"
+        value={value}
+        onInput={event => changed(event.currentTarget.value)}
+      />
+      {offered.map(
+        namespace => namespace && <Button key={namespace} text={namespace} click={() => changed(namespace)} />
+      )}
+    </div>
   )
 }
 

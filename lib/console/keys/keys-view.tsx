@@ -13,6 +13,7 @@ import { displayKey, fromPath, keyLabel, type StoredKey, splitPath, storedKeyOf,
 import { KeyRow } from './key-row.tsx'
 import { LiveChanges } from './live-changes.tsx'
 import { PrefixTable } from './prefix-table.tsx'
+import { ReadableKeys } from './readable-keys.tsx'
 
 const itemsMax = 200
 const foundMax = 100
@@ -24,7 +25,9 @@ export function KeysView({ session, path }: ViewProps) {
   const [kind, rest] = splitPath(path)
   if (kind === 'at') return <EntryView key={rest} session={session} name={fromPath(rest)} />
   if (kind === 'table') return <PrefixTable session={session} path={rest} />
-  return <Folder key={rest} session={session} prefix={displayKey(fromPath(rest))} />
+  const prefix = displayKey(fromPath(rest))
+  const View = session.access.may('read', { prefix }) ? Folder : ReadableKeys
+  return <View key={rest} session={session} prefix={prefix} />
 }
 
 interface FolderProps {
@@ -61,17 +64,19 @@ function Folder({ session, prefix }: FolderProps) {
           aria-label="Search keys"
           onInput={event => setSearch(event.currentTarget.value)}
         />
-        <form onSubmit={create}>
-          <input name="name" placeholder="new key" aria-label="New key" required />
-          <button class="plain">Open</button>
-        </form>
+        {session.access.mayWriteSome(prefix) && (
+          <form onSubmit={create}>
+            <input name="name" placeholder="new key" aria-label="New key" required />
+            <button class="plain">Open</button>
+          </form>
+        )}
         <TableLink db={session.db} prefix={prefix} />
       </div>
       <Fault text={fault} variant="card" />
       {search !== '' ? (
         <SearchResults key={search} session={session} prefix={prefix} text={search} />
       ) : page === null ? (
-        <p class="quiet">Loading …</p>
+        fault === null && <p class="quiet">Loading …</p>
       ) : (
         <section class="card">
           <ul class="keys">

@@ -3,6 +3,7 @@ import { useMemo, useState } from 'preact/hooks'
 import { errorText } from '../../base/errors/usage-error.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import type { LeaseInfo } from '../../client/client.ts'
+import { Button } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { displayKey, keyLabel, type StoredKey, toPath } from '../keys/key-path.ts'
@@ -78,6 +79,12 @@ function Lease({ session, lease }: { readonly session: ConsoleSession; readonly 
       (error: unknown) => setFault(errorText(error))
     )
   }
+  const { access } = session
+  const mayRevoke = access.mayWriteSome('') && (asked ?? lease.keys ?? []).every(key => access.may('write', { key }))
+  const revoke = (): void => {
+    if (confirm(`Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`))
+      session.db.leases.revoke(ref).catch((error: unknown) => setFault(errorText(error)))
+  }
   return (
     <li>
       <div class="names">
@@ -100,16 +107,7 @@ function Lease({ session, lease }: { readonly session: ConsoleSession; readonly 
         ends in {formatDuration(remaining)} <span class="quiet">of {formatDuration(ttl)}</span>
       </span>
       <span class="quiet">lease {ref}</span>
-      <button
-        type="button"
-        class="plain"
-        onClick={() => {
-          if (confirm(`Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`))
-            session.db.leases.revoke(ref).catch((error: unknown) => setFault(errorText(error)))
-        }}
-      >
-        Revoke
-      </button>
+      {mayRevoke && <Button text="Revoke" click={revoke} />}
       {fault !== null && <span class="bad">{fault}</span>}
     </li>
   )

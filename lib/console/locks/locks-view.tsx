@@ -2,21 +2,24 @@
 import { useState } from 'preact/hooks'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatHolder } from '../../client/lock/holder.ts'
-import { NamespaceInput } from '../elements/components.tsx'
+import { NamespaceInput, Refusal } from '../elements/components.tsx'
 import { previewOf } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
 import { loadQueues } from './lock-queues.ts'
 
 export function LocksView({ session }: ViewProps) {
-  const [namespace, setNamespace] = useState('')
+  const { access } = session
+  const [namespace, setNamespace] = useState(access.namespaces[0] ?? '')
   return (
     <section class="card">
       <h2>Locks, semaphores and elections</h2>
-      <div class="tools">
-        <NamespaceInput changed={setNamespace} />
-      </div>
-      <Queues key={namespace} session={session} namespace={namespace} />
+      <NamespaceInput value={namespace} offered={access.namespaces} changed={setNamespace} />
+      {access.may('read', { prefix: `${namespace}\0` }) ? (
+        <Queues key={namespace} session={session} namespace={namespace} />
+      ) : (
+        <Refusal permission="read" keys={namespace || 'a namespace'} />
+      )}
     </section>
   )
 }

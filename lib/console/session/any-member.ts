@@ -16,6 +16,11 @@ export class AnyMember {
     this.#address = pageAddress
   }
 
+  /** The node that has answered last. */
+  get address(): string {
+    return this.#address
+  }
+
   /** Reads the status of a node, and remembers the members that it lists. */
   async status(): Promise<NodeStatus> {
     const status = await this.fetch<NodeStatus>('/status')

@@ -1,5 +1,6 @@
 // Collects the traffic of all nodes, and adds it up.
 
+import { StrettoError } from '../../base/errors/errors.ts'
 import { textOfThrown } from '../../base/errors/message-text.ts'
 import type { HotKeysReport } from '../../server/clients/hot-keys.ts'
 import type { SlowLine } from '../../server/clients/slow-log.ts'
@@ -16,8 +17,8 @@ export interface NodeTraffic {
 
 interface ClusterTraffic {
   readonly nodes: readonly NodeTraffic[]
-  /** The members whose traffic the browser could not read, and why. */
-  readonly unreachable: readonly { readonly id: string; readonly address: string; readonly cause: string }[]
+  /** A sentence for each member whose traffic the browser could not read. */
+  readonly missing: readonly string[]
 }
 
 /** Loads only the samples that are new since the last call. */
@@ -48,11 +49,14 @@ export class TrafficLoader {
     )
     return {
       nodes: all.filter(each => each.status === 'fulfilled').map(({ value }) => value),
-      unreachable: all.flatMap((each, at) =>
-        each.status === 'rejected' ? { ...members[at]!, cause: textOfThrown(each.reason) } : []
-      )
+      missing: all.flatMap((each, at) => (each.status === 'rejected' ? failureText(members[at]!, each.reason) : []))
     }
   }
+}
+
+function failureText({ id, address }: { readonly id: string; readonly address: string }, error: unknown): string {
+  const failure = error instanceof StrettoError ? 'is refused by' : 'cannot reach'
+  return `The browser ${failure} ${id} at ${address} (${textOfThrown(error)}), so its requests are missing here.`
 }
 
 export interface SlowRequest extends SlowLine {

@@ -22,9 +22,9 @@ export function TrafficView({ session, machineKind }: ViewProps) {
   return (
     <>
       {error !== null && <p class="card warn">{error}</p>}
-      {data.unreachable.map(({ id, address, cause }) => (
-        <p class="card warn" key={id}>
-          The browser cannot reach {id} at {address} ({cause}), so its requests are missing here.
+      {data.missing.map(text => (
+        <p class="card warn" key={text}>
+          {text}
         </p>
       ))}
       <div class="tools" role="group" aria-label="Nodes">

@@ -37,8 +37,9 @@ export function reply(
 ): void {
   if (response.destroyed) return
   for (const [name, value] of Object.entries(headers)) response.setHeader(name, value)
-  // A browser then asks for user and password.
-  if (status === 401) response.setHeader('www-authenticate', 'Basic realm="stretto", charset="UTF-8"')
+  // For Basic, a browser asks for user and password. A page that has a form of its own says so with this header.
+  const scheme = request.headers['x-requested-with'] === undefined ? 'Basic' : 'Bearer'
+  if (status === 401) response.setHeader('www-authenticate', `${scheme} realm="stretto", charset="UTF-8"`)
   if ('retryAfterMs' in body) response.setHeader('retry-after', Math.ceil(Number(body.retryAfterMs) / 1_000))
   // Many clients read the response only after they have sent everything, and a closed connection would discard it. The
   // request timeout of the server bounds the time.

@@ -93,8 +93,8 @@ export class OpenedPage {
     })
   }
 
-  static async open(t: Test, file: string, url: string): Promise<OpenedPage> {
-    const child = launch(t, file, ['--remote-debugging-port=0', 'about:blank'])
+  static async open(t: Test, file: string, url: string, flags: readonly string[] = []): Promise<OpenedPage> {
+    const child = launch(t, file, [...flags, '--remote-debugging-port=0', 'about:blank'])
     const address = await new Promise<string>(resolve => {
       let text = ''
       child.stderr!.on('data', (part: Buffer) => {
@@ -118,16 +118,54 @@ export class OpenedPage {
     return (result as { readonly value?: unknown }).value
   }
 
+  async text(): Promise<string> {
+    return String(await this.evaluate('document.body.innerText'))
+  }
+
   /** Waits until the page shows this text. */
   async shows(text: string): Promise<void> {
-    while (!String(await this.evaluate('document.body.innerText')).includes(text)) await sleep(100)
+    while (!(await this.text()).includes(text)) await sleep(100)
   }
 
   /** Clicks on the button or link with this text. */
   async click(text: string): Promise<void> {
-    const found = `[...document.querySelectorAll('button, a, summary')].find(each => each.textContent === ${JSON.stringify(text)})`
-    while ((await this.evaluate(`(each => each && !each.disabled && (each.click(), true))(${found})`)) !== true)
+    while (
+      (await this.evaluate(`(each => each && !each.disabled && (each.click(), true))(${labelled(text)})`)) !== true
+    )
       await sleep(100)
+  }
+
+  /**
+   * Clicks twice with the mouse where this button is, and waits for `between` after the first click. The page sees a
+   * pause of 160 ms, however long that takes.
+   */
+  async doubleClick(text: string, between: () => Promise<unknown>): Promise<void> {
+    await this.shows(text)
+    const { x, y } = (await this.evaluate(`${labelled(text)}.getBoundingClientRect().toJSON()`)) as Record<
+      string,
+      number
+    >
+    const began = Date.now() / 1_000
+    const click = async (timestamp: number): Promise<void> => {
+      const terms = { x: x! + 30, y: y! + 15, button: 'left', clickCount: 1, timestamp }
+      for (const type of ['mousePressed', 'mouseReleased'])
+        await this.#send('Input.dispatchMouseEvent', { type, ...terms })
+    }
+    await click(began)
+    await between()
+    await click(began + 0.16)
+  }
+
+  /** Replaces the text of the field that matches the selector, as soon as there is one. */
+  async fill(selector: string, text: string): Promise<void> {
+    const field = `document.querySelector(${JSON.stringify(selector)})`
+    while ((await this.evaluate(`${field} === null`)) !== false) await sleep(100)
+    await this.evaluate(`${field}.value = ${JSON.stringify(text)}; ${field}.dispatchEvent(new Event('input'))`)
+  }
+
+  /** Gives this answer to all later questions of the page, and collects them anew in its variable `questions`. */
+  async answer(answer: boolean | string | null): Promise<void> {
+    await this.evaluate(`questions = []; confirm = prompt = text => (questions.push(text), ${JSON.stringify(answer)})`)
   }
 
   #send(method: string, params: object): Promise<Readonly<Record<string, unknown>>> {
@@ -138,6 +176,10 @@ export class OpenedPage {
     this.#socket.send(JSON.stringify({ id, method, params, ...(this.#session !== '' && { sessionId: this.#session }) }))
     return answered
   }
+}
+
+function labelled(text: string): string {
+  return `[...document.querySelectorAll('button, a, summary')].find(each => each.textContent === ${JSON.stringify(text)})`
 }
 
 interface Answer {
