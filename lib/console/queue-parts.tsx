@@ -14,7 +14,8 @@ interface PartProps {
   readonly queue: JobQueue<Uint8Array>
   /** Counts the changes that the user has made. */
   readonly changes: number
-  readonly act: Act
+  /** Null if the user may only read the queue. */
+  readonly act: Act | null
 }
 
 const refreshMs = 30_000
@@ -30,7 +31,7 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
       'A concurrency, a rate, or both, such as "4 50/1s". Nothing: each job has its own.',
       limitsText(group)
     )
-    if (text !== null) act(async () => queue.group(group.name).setLimits(parseLimits(text)))
+    if (text !== null) act?.(async () => queue.group(group.name).setLimits(parseLimits(text)))
   }
   return (
     <div class="wide">
@@ -49,17 +50,21 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
                 </td>
               ))}
               <td>{limitsText(group)}</td>
-              <td>
-                <Button
-                  text={paused ? 'Resume group' : 'Pause group'}
-                  click={() => act(() => queue.group(name)[paused ? 'resume' : 'pause']())}
-                />
-                <Button text="Set limits" click={() => changeLimits(group)} />
-                <Button
-                  text="Empty"
-                  click={() => act(() => queue.group(name).empty(), `Delete the waiting and delayed jobs of ${name}?`)}
-                />
-              </td>
+              {act && (
+                <td>
+                  <Button
+                    text={paused ? 'Resume group' : 'Pause group'}
+                    click={() => act(() => queue.group(name)[paused ? 'resume' : 'pause']())}
+                  />
+                  <Button text="Set limits" click={() => changeLimits(group)} />
+                  <Button
+                    text="Empty"
+                    click={() =>
+                      act(() => queue.group(name).empty(), `Delete the waiting and delayed jobs of ${name}?`)
+                    }
+                  />
+                </td>
+              )}
             </tr>
           )
         })}
@@ -83,10 +88,12 @@ export function QueueSchedules({ queue, changes, act }: PartProps) {
             <td>{id}</td>
             <td>{every === undefined ? `${cron} (${timeZone})` : `every ${formatDuration(every)}`}</td>
             <td>{state === 'delayed' ? new Date(time).toLocaleString() : state}</td>
-            <td>
-              {state === 'delayed' && <Button text="Run now" click={() => act(() => queue.runNow(id))} />}
-              <Button text="Remove" click={() => act(() => queue.unschedule(id), `Remove the schedule ${id}?`)} />
-            </td>
+            {act && (
+              <td>
+                {state === 'delayed' && <Button text="Run now" click={() => act(() => queue.runNow(id))} />}
+                <Button text="Remove" click={() => act(() => queue.unschedule(id), `Remove the schedule ${id}?`)} />
+              </td>
+            )}
           </tr>
         ))}
       </Table>

@@ -34,3 +34,13 @@ export function previewOf(bytes: Uint8Array, lengthMax = 80): string {
   const line = text.replaceAll(/\s+/g, ' ')
   return line.length > lengthMax ? `${line.slice(0, lengthMax)}…` : line
 }
+
+const hexBytesMax = 1_024
+
+export function hexLines(bytes: Uint8Array): string {
+  const lines: string[] = []
+  for (let at = 0; at < Math.min(bytes.length, hexBytesMax); at += 16) {
+    lines.push(Array.from(bytes.subarray(at, at + 16), byte => byte.toString(16).padStart(2, '0')).join(' '))
+  }
+  return bytes.length > hexBytesMax ? `${lines.join('\n')}\n…` : lines.join('\n')
+}
