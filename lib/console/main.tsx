@@ -7,9 +7,11 @@ import { ClusterView } from './cluster/cluster-view.tsx'
 import { StaleDataNotice } from './cluster/stale-data-notice.tsx'
 import { CollectionsView } from './collections/collections-view.tsx'
 import { Button, Fault, Refusal } from './elements/components.tsx'
+import { ignoreSecondClicks } from './elements/double-click.ts'
 import { visibleText } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 import { KeysView } from './keys/keys-view.tsx'
+import { mayLeave } from './keys/unsaved-edit.ts'
 import { LeasesView } from './locks/leases-view.tsx'
 import { LocksView } from './locks/locks-view.tsx'
 import { MachineView } from './machine/machine-view.tsx'
@@ -56,7 +58,8 @@ function visibleChildren(children: unknown): unknown {
 function useHash(): string {
   const [hash, setHash] = useState(location.hash)
   useEffect(() => {
-    const changed = (): void => setHash(location.hash)
+    const changed = ({ oldURL }: HashChangeEvent): void =>
+      mayLeave() ? setHash(location.hash) : history.pushState(null, '', oldURL)
     addEventListener('hashchange', changed)
     return () => removeEventListener('hashchange', changed)
   }, [])
@@ -89,6 +92,7 @@ function Console() {
   if (session === null)
     return needsLogin ? <LoginForm fault={fault} login={open} /> : <p class="quiet wait">Connecting …</p>
   const logOut = (): void => {
+    if (!mayLeave()) return
     session.close()
     showForm(null)
   }
@@ -145,4 +149,5 @@ function Page({
   )
 }
 
+ignoreSecondClicks()
 render(<Console />, document.body)

@@ -15,13 +15,14 @@ interface EntryHistoryProps {
   readonly session: ConsoleSession
   readonly name: StoredKey
   readonly present: Entry<Uint8Array> | null
-  readonly restore: (value: Uint8Array) => Promise<void>
+  readonly restore: (version: Entry<Uint8Array>) => Promise<void>
 }
 
 export function EntryHistory({ session, name, present, restore }: EntryHistoryProps) {
   const [changes, setChanges] = useState<readonly Change<Uint8Array>[] | null>(null)
   const [selected, setSelected] = useState<number | null>(null)
   const [fault, setFault] = useState<string | null>(null)
+  const showFault = (error: unknown): void => setFault(errorText(error))
   const load = async (): Promise<void> => {
     try {
       const latest: Change<Uint8Array>[] = []
@@ -32,7 +33,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
       setChanges(latest)
       setFault(null)
     } catch (error) {
-      setFault(errorText(error))
+      showFault(error)
     }
   }
   return (
@@ -64,12 +65,11 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
             {type === 'put' && selected === entry.modRevision && (
               <div class="comparison">
                 <Difference from={entry.value} to={present?.value ?? new Uint8Array(0)} />
-                <button
-                  type="button"
-                  onClick={() => void restore(entry.value).catch((error: unknown) => setFault(errorText(error)))}
-                >
-                  Restore this version
-                </button>
+                {session.access.may('write', { key: name }) && (
+                  <button type="button" onClick={() => void restore(entry).catch(showFault)}>
+                    Restore this version
+                  </button>
+                )}
               </div>
             )}
           </li>

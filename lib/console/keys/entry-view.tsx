@@ -4,9 +4,9 @@ import { errorText } from '../../base/errors/usage-error.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
 import { StrettoError } from '../../client/browser.ts'
-import type { Entry } from '../../client/client.ts'
+import type { Entry, PutOptions } from '../../client/client.ts'
 import { Fact, Fault } from '../elements/components.tsx'
-import { formatNumber, textOrNull } from '../elements/format.ts'
+import { formatNumber, hexLines, textOrNull } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { Breadcrumbs } from './breadcrumbs.tsx'
@@ -14,6 +14,7 @@ import { editText, isJson } from './edited-text.ts'
 import { EntryHistory } from './entry-history.tsx'
 import { followedEntry } from './followed-entry.ts'
 import { displayKey, type StoredKey } from './key-path.ts'
+import { useDraft } from './unsaved-edit.ts'
 
 interface EntryViewProps {
   readonly session: ConsoleSession
@@ -48,7 +49,7 @@ export function EntryView({ session, name }: EntryViewProps) {
           session={session}
           name={name}
           present={entry}
-          restore={async value => void (await session.db.put(name, value, keeping(entry)))}
+          restore={version => restore(session, name, version, entry)}
         />
       )}
     </>
@@ -62,6 +63,23 @@ function keeping(entry: Entry<Uint8Array> | null): { readonly ifRevision: number
   return { ifRevision: entry.modRevision, ...(lease !== 0 && { lease }) }
 }
 
+/** An entry that expires keeps its expiry. A version that had one becomes permanent only if the user says so. */
+async function restore(
+  { db }: ConsoleSession,
+  key: StoredKey,
+  version: Entry<Uint8Array>,
+  present: Entry<Uint8Array> | null
+): Promise<void> {
+  const options = keeping(present)
+  const put = async (expiry: PutOptions): Promise<void> =>
+    void (await db.put(key, version.value, { ...options, ...expiry }))
+  const lease = version.leaseIdText ?? version.leaseId
+  if (lease === 0 || options.lease !== undefined) return await put({})
+  if (present === null && (await db.leases.ttl(lease)) !== null) return await put({ lease })
+  const ttl = prompt('This version had an expiry. How long is it to live now? Write a time such as 20s, or "forever".')
+  if (ttl !== null) await put(ttl === 'forever' ? {} : { ttl })
+}
+
 interface EditorProps extends EntryViewProps {
   readonly entry: Entry<Uint8Array> | null
 }
@@ -69,17 +87,20 @@ interface EditorProps extends EntryViewProps {
 function Editor({ session, name, entry }: EditorProps) {
   const stored = entry === null ? '' : textOrNull(entry.value)
   const editing = editText(stored ?? '')
-  /** The edited text and the entry that it is based on; null if there is no edit. */
-  const [draft, setDraft] = useState<{ readonly text: string; readonly base: Entry<Uint8Array> | null } | null>(null)
+  const [draft, setDraft] = useDraft(name)
+  const mayWrite = session.access.may('write', { key: name })
   const [fault, setFault] = useState<string | null>(null)
   /** True while a write is in progress. Edits made meanwhile would be lost with the draft. */
   const [isBusy, setBusy] = useState(false)
+  const endEdit = (): void => {
+    setDraft(null)
+    setFault(null)
+  }
   const change = async (write: () => Promise<unknown>): Promise<void> => {
     setBusy(true)
     try {
       await write()
-      setDraft(null)
-      setFault(null)
+      endEdit()
     } catch (error) {
       const isConflict = error instanceof StrettoError && error.code === 'CONDITION_FAILED'
       setFault(
@@ -91,6 +112,12 @@ function Editor({ session, name, entry }: EditorProps) {
       setBusy(false)
     }
   }
+  const save = (): void => {
+    const text = editing.toStored(draft?.text ?? '')
+    const breaksJson = isJson(stored ?? '') && !isJson(text)
+    if (breaksJson && !confirm('The text is no longer valid JSON. Save it anyway?')) return
+    void change(() => session.db.put(name, new TextEncoder().encode(text), keeping(draft?.base ?? null)))
+  }
   const [isWhole, setWhole] = useState(false)
   const isLong = stored !== null && stored.length > editedLengthMax && !isWhole
   const isOutdated = draft !== null && draft.base?.modRevision !== entry?.modRevision
@@ -98,7 +125,7 @@ function Editor({ session, name, entry }: EditorProps) {
   return (
     <section class="card">
       {entry === null ? (
-        <p class="quiet">This key does not exist. Save a value to create it.</p>
+        <p class="quiet">This key does not exist. {mayWrite && 'Save a value to create it.'}</p>
       ) : (
         <dl class="facts">
           <Fact name="Revision" value={formatNumber(entry.modRevision)} />
@@ -120,7 +147,7 @@ function Editor({ session, name, entry }: EditorProps) {
           spellcheck={false}
           rows={Math.min(24, Math.max(4, value.split('\n').length + 1))}
           value={value}
-          readOnly={isBusy}
+          readOnly={isBusy || !mayWrite}
           onInput={({ currentTarget }) =>
             setDraft({ text: currentTarget.value, base: draft === null ? entry : draft.base })
           }
@@ -133,30 +160,22 @@ function Editor({ session, name, entry }: EditorProps) {
       )}
       <div class="actions">
         {draft !== null && (
-          <>
-            <button type="button" class="plain" disabled={isBusy} onClick={() => setDraft(null)}>
-              Discard
-            </button>
-            <button
-              type="button"
-              disabled={isBusy}
-              onClick={() => {
-                const text = editing.toStored(draft.text)
-                const breaksJson = isJson(stored ?? '') && !isJson(text)
-                if (breaksJson && !confirm('The text is no longer valid JSON. Save it anyway?')) return
-                void change(() => session.db.put(name, new TextEncoder().encode(text), keeping(draft.base)))
-              }}
-            >
-              Save
-            </button>
-          </>
-        )}
-        {isLong && (
-          <button type="button" class="plain" onClick={() => setWhole(true)}>
-            Show and edit the whole value
+          <button type="button" class="plain" disabled={isBusy} onClick={endEdit}>
+            Discard
           </button>
         )}
-        {draft === null && entry !== null && (
+        {mayWrite && (draft !== null || entry === null) && (
+          <button type="button" disabled={isBusy} onClick={save}>
+            Save
+          </button>
+        )}
+        {!mayWrite && <span class="quiet">You may only read this key.</span>}
+        {isLong && (
+          <button type="button" class="plain" onClick={() => setWhole(true)}>
+            {mayWrite ? 'Show and edit the whole value' : 'Show the whole value'}
+          </button>
+        )}
+        {mayWrite && draft === null && entry !== null && (
           <button
             type="button"
             class="plain"
@@ -188,12 +207,3 @@ function LeaseFacts({ session, lease }: { readonly session: ConsoleSession; read
 /** A browser takes seconds to lay out a megabyte of text. */
 const editedLengthMax = 100_000
 const startLength = 2_000
-const hexBytesMax = 1_024
-
-function hexLines(bytes: Uint8Array): string {
-  const lines: string[] = []
-  for (let at = 0; at < Math.min(bytes.length, hexBytesMax); at += 16) {
-    lines.push(Array.from(bytes.subarray(at, at + 16), byte => byte.toString(16).padStart(2, '0')).join(' '))
-  }
-  return bytes.length > hexBytesMax ? `${lines.join('\n')}\n…` : lines.join('\n')
-}

@@ -1,0 +1,29 @@
+// The edit that has not been saved. It lives outside the editor, so that it outlasts a login that ends meanwhile.
+import { useState } from 'preact/hooks'
+import type { Entry } from '../../client/client.ts'
+import { displayKey, type StoredKey, toPath } from './key-path.ts'
+
+/** The edited text, and the entry that it is based on. */
+type Draft = { readonly text: string; readonly base: Entry<Uint8Array> | null }
+
+let unsaved: { readonly key: StoredKey; readonly draft: Draft } | null = null
+
+export function useDraft(key: StoredKey): readonly [Draft | null, (draft: Draft | null) => void] {
+  const isOwn = (): boolean => unsaved !== null && toPath(unsaved.key) === toPath(key)
+  const [draft, setDraft] = useState(isOwn() ? unsaved!.draft : null)
+  const change = (next: Draft | null): void => {
+    if (next !== null || isOwn()) unsaved = next && { key, draft: next }
+    setDraft(next)
+  }
+  return [draft, change]
+}
+
+/** Asks before an unsaved edit is lost, and returns false if the user keeps it. */
+export function mayLeave(): boolean {
+  if (unsaved !== null && confirm(`Discard your unsaved edit of ${displayKey(unsaved.key)}?`)) unsaved = null
+  return unsaved === null
+}
+
+addEventListener('beforeunload', event => {
+  if (unsaved !== null) event.preventDefault()
+})

@@ -1,0 +1,152 @@
+// Logins and limited users of the console in a real browser: directly, over TLS, and behind a proxy.
+import { createHash, X509Certificate } from 'node:crypto'
+import { type Test, t } from 'tap'
+import { type Client, connect } from '../../lib/client/client.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
+import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
+import { ask, RealCluster } from '../helpers/cluster/real-cluster.ts'
+import { TcpProxy } from '../helpers/node/tcp-proxy.ts'
+import { until } from '../helpers/time/awaited.ts'
+import { CertificateDirectory, TestAuthority } from '../helpers/tls/certificates.ts'
+
+const skip = chromiumFile === null ? 'no Chromium here' : false
+const password = 'a long password'
+
+async function enableUsers({ auth }: Client): Promise<void> {
+  for (const user of ['root', 'ada']) await auth.addUser(user, password)
+  await auth.grantRole('root', 'root')
+  await auth.addRole('team')
+  await auth.grantPermission('team', 'read', { prefix: 'orders/' })
+  await auth.grantPermission('team', 'readwrite', { prefix: 'team-a/' })
+  await auth.grantPermission('team', 'read', { key: 'currency' })
+  await auth.grantPermission('team', 'read', { from: 'log/1', to: 'log/5' })
+  await auth.grantRole('ada', 'team')
+  await auth.enable()
+}
+
+function connectRoot(t: Test, address: string): Client {
+  const db = connect([address], { user: 'root', password, timeout: '30s' })
+  t.teardown(() => db.close())
+  return db
+}
+
+async function logIn(page: OpenedPage, user: string, secret: string): Promise<void> {
+  await page.fill('[name=user]', user)
+  await page.fill('[name=secret]', secret)
+  await page.click('Log in')
+  await until('the answer to the login', async () => /Log out|too many|wrong/.test(await page.text()))
+}
+
+const textsOf = (page: OpenedPage, selector: string): Promise<unknown> =>
+  page.evaluate(`[...document.querySelectorAll('${selector}')].map(each => each.textContent)`)
+
+/** Ends a login with a password and one with a token, while the page is hidden as behind a terminal. */
+async function endLogins(t: Test, page: OpenedPage, db: Client): Promise<void> {
+  await logIn(page, 'ada', password)
+  await page.evaluate("location.hash = '#/keys/at/team-a%2Fnote'")
+  await page.fill('textarea', 'unsaved')
+  await page.evaluate("Object.defineProperty(document, 'hidden', { value: true, configurable: true })")
+  await db.auth.setPassword('ada', 'another password')
+  await page.shows('Your login has ended')
+  await page.evaluate('delete document.hidden')
+  await logIn(page, 'ada', 'another password')
+  t.strictSame(await textsOf(page, '.user'), ['ada'], 'the new password works at the first attempt')
+  await page.click('Save')
+  await page.shows('Created at')
+  t.equal((await db.get('team-a/note'))?.value, 'unsaved', 'an edit outlasts the login')
+
+  await page.click('Log out')
+  await logIn(page, '', await db.auth.createToken('browser', { user: 'root' }))
+  await until('the user of the token', async () => String(await textsOf(page, '.user')) === 'root')
+  await page.click('Backup')
+  await page.click('Download a backup')
+  await page.shows('complete and unaltered')
+  await db.auth.revokeToken('browser')
+  await page.shows('Your login has ended')
+}
+
+t.test('a limited user is offered only what it may do', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const address = cluster.address('n1')
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${address}/`)
+  await page.shows('Members')
+  await enableUsers(cluster.client())
+  await page.shows('The cluster needs a login')
+  const { headers } = await ask(address, '/status', { headers: { 'x-requested-with': 'console' } })
+  t.match(headers['www-authenticate'], /^Bearer /, 'a browser has no password box for this scheme')
+
+  const db = connectRoot(t, address)
+  for (const key of ['orders/1', 'team-a/plan', 'currency', 'log/2', 'log/7', 'secret']) await db.put(key, 'a value')
+  for (const namespace of ['orders/', 'team-a/']) await createQueue(db.namespace(namespace), 'mail').add({})
+  const lock = await db.namespace('team-a/').lock('nightly', { ttl: '2m' })
+  await logIn(page, 'ada', password)
+  await page.click('Keys')
+  await page.shows('log/2')
+  t.strictSame(await textsOf(page, '.keys a'), ['orders/', 'team-a/', 'currency', 'log/2'])
+  await page.click('orders/')
+  await page.shows('a value')
+  t.strictSame(await textsOf(page, 'main button'), [])
+  await page.click('1')
+  await page.shows('You may only read this key')
+  t.strictSame(await textsOf(page, 'main button'), [])
+  await page.evaluate("location.hash = '#/keys/in/private/'")
+  await page.shows('This needs the permission read for private/')
+
+  await page.click('Locks')
+  await page.click('team-a/')
+  await page.shows('nightly')
+  await lock[Symbol.asyncDispose]()
+  await page.fill('[type=search]', 'private/')
+  await page.shows('This needs the permission read for private/')
+  await page.click('Queues')
+  await page.click('mail')
+  await page.shows('Show data')
+  t.strictSame(await textsOf(page, 'li button, .actions button'), ['Show data'])
+  await page.click('team-a/')
+  await page.shows('mail\tteam-a/')
+  await page.click('mail')
+  await page.click('Pause')
+  await page.shows('paused')
+
+  for (const view of ['Traffic', 'Quotas', 'Backup']) {
+    await page.click(view)
+    await page.shows('This needs the permission admin')
+    await page.click('Cluster')
+    await page.shows('Members')
+  }
+  t.strictSame(await textsOf(page, 'main button'), [])
+  await db.auth.grantPermission('team', 'admin')
+  await page.click('Traffic')
+  await page.shows('All nodes')
+})
+
+t.test('an ended login returns to the form, behind a proxy', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t)
+  await enableUsers(cluster.client())
+  const address = cluster.address((await cluster.followers())[0]!)
+  const proxy = new TcpProxy(() => Number(address.split(':')[1]))
+  await proxy.listen()
+  t.teardown(() => proxy.close())
+  // The other members refuse the origin of this page, so the browser reaches only one.
+  const page = await OpenedPage.open(t, chromiumFile!, `http://127.0.0.1:${proxy.port}/`)
+  await endLogins(t, page, connectRoot(t, address))
+})
+
+t.test('an ended login returns to the form, at a closed node with TLS', { skip }, async t => {
+  const directory = new CertificateDirectory()
+  t.teardown(() => directory.remove())
+  const authority = await TestAuthority.create()
+  const own = await authority.node('n1')
+  const { cert, key, ca } = directory.write('n1', own)
+  const args = ['--require-auth', '--tls-cert', cert, '--tls-key', key, '--tls-ca', ca]
+  const address = (await RealCluster.startInProcess(t, { size: 1, args })).address('n1')
+  const db = connect([`wss://${address}`], {
+    tls: directory.write('root', await authority.client('root')),
+    timeout: '30s'
+  })
+  t.teardown(() => db.close())
+  await enableUsers(db)
+  const publicKey = new X509Certificate(own.cert).publicKey.export({ type: 'spki', format: 'der' })
+  const trust = `--ignore-certificate-errors-spki-list=${createHash('sha256').update(publicKey).digest('base64')}`
+  await endLogins(t, await OpenedPage.open(t, chromiumFile!, `https://${address}/`, [trust]), db)
+})
