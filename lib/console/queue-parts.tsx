@@ -3,12 +3,10 @@
 import { formatDuration, parseDuration } from '../base/text/duration-text.ts'
 import type { GroupStats, JobGroupLimits, JobQueue, JobState } from '../queue/queue.ts'
 import { jobStates } from '../queue/store/job-listing.ts'
+import type { Act } from './elements/action.ts'
 import { Button, Fault, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
-
-/** Makes a change after the user has confirmed `question`, and shows its error. */
-export type Act = (work: () => Promise<unknown>, question?: string) => void
 
 interface PartProps {
   readonly queue: JobQueue<Uint8Array>

@@ -1,8 +1,9 @@
 // Shows quotas with their use, and changes them.
+
 import { useState } from 'preact/hooks'
-import { errorText } from '../base/errors/usage-error.ts'
 import { formatSize, parseSize } from '../base/text/size-text.ts'
 import type { QuotaInfo } from '../client/client.ts'
+import { submitting, useAction } from './elements/action.ts'
 import { Button, Fault, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
@@ -11,32 +12,18 @@ import type { ViewProps } from './session/session.ts'
 
 export function QuotasView({ session: { db } }: ViewProps) {
   const [changes, setChanges] = useState(0)
-  const [fault, setFault] = useState<string | null>(null)
+  const { act, fault } = useAction(() => setChanges(count => count + 1))
   const { data, error } = usePolling(() => db.quotas.list({ timeout: '3s' }), 2_000, [db, changes])
-  const change = (work: () => Promise<void>): void => {
-    work().then(
-      () => {
-        setFault(null)
-        setChanges(changes + 1)
-      },
-      (reason: unknown) => setFault(errorText(reason))
-    )
-  }
-  const save = (event: SubmitEvent): void => {
-    event.preventDefault()
-    const fields = new FormData(event.currentTarget as HTMLFormElement)
-    const [prefix, size, keys] = ['prefix', 'size', 'keys'].map(name => fields.get(name)) as [string, string, string]
-    change(async () => {
+  const save = submitting<'prefix' | 'size' | 'keys'>(({ prefix, size, keys }) =>
+    act(async () => {
       // `set` replaces both limits.
       const old = (await db.quotas.list()).find(quota => displayKey(quota.prefix) === prefix)
       const maxBytes = limitOf(size, old?.maxBytes, parseSize)
       await db.quotas.set(prefix, { maxBytes, maxKeys: limitOf(keys, old?.maxKeys, Number) })
     })
-  }
-  const remove = ({ prefix }: QuotaInfo): void => {
-    if (confirm(`Delete the quota of ${displayKey(prefix) || 'all keys'}? The keys stay.`))
-      change(() => db.quotas.delete(prefix))
-  }
+  )
+  const remove = ({ prefix }: QuotaInfo): void =>
+    act(() => db.quotas.delete(prefix), `Delete the quota of ${displayKey(prefix) || 'all keys'}? The keys stay.`)
   return (
     <>
       <Fault text={fault ?? error} variant="card" />

@@ -1,10 +1,11 @@
 // The members with their present state, the failures that the cluster survives, and changes of the membership.
+
 import { useState } from 'preact/hooks'
-import { errorText } from '../../base/errors/usage-error.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
 import type { PlannedChange } from '../../client/cluster/cluster.ts'
-import { Fact } from '../elements/components.tsx'
+import { useAction } from '../elements/action.ts'
+import { Button, Fact, Fault } from '../elements/components.tsx'
 import { formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ViewProps } from '../session/session.ts'
@@ -14,22 +15,14 @@ import { MembershipDialog } from './membership-dialog.tsx'
 export function ClusterView({ session, machineKind }: ViewProps) {
   const { data, error } = usePolling(() => loadCluster(session), 1_000, [session])
   const [change, setChange] = useState<PlannedChange | null>(null)
-  const [fault, setFault] = useState<string | null>(null)
-  const lead = (id: string): void => {
-    setFault(null)
-    session.db.cluster.transferLeader(id).catch((reason: unknown) => setFault(errorText(reason)))
-  }
+  const { act, fault } = useAction()
   if (error !== null) return <UnknownState error={error} />
   if (data === null) return <p class="quiet">Loading …</p>
   const { leader, term, revision, version, members, joinAddress } = data
   return (
     <>
       <Summary cluster={data} />
-      {fault !== null && (
-        <p class="card warn" role="alert">
-          {fault}
-        </p>
-      )}
+      <Fault text={fault} variant="card" />
       <dl class="facts">
         <Fact name="Leader" value={leader ?? 'none'} />
         <Fact name="Term" value={formatNumber(term)} />
@@ -45,7 +38,7 @@ export function ClusterView({ session, machineKind }: ViewProps) {
               state={state}
               replaces={members.some(({ member }) => member.id === state.member.id && member.role !== 'waiting')}
               change={session.access.isAdmin && (data.tolerates ?? 0) >= 0 ? setChange : null}
-              lead={lead}
+              lead={id => act(() => session.db.cluster.transferLeader(id))}
             />
           ))}
         </div>
@@ -126,21 +119,9 @@ function Member({ state: { member, status, isReachable, level, text }, replaces,
               Admit
             </button>
           )}
-          {role === 'voter' && !leader && isReachable !== false && (
-            <button type="button" class="plain" onClick={() => lead(id)}>
-              Make leader
-            </button>
-          )}
-          {role === 'learner' && (
-            <button type="button" class="plain" onClick={() => change({ promote: id })}>
-              Make voter
-            </button>
-          )}
-          {role !== 'waiting' && (
-            <button type="button" class="plain" onClick={() => change({ remove: id })}>
-              Remove
-            </button>
-          )}
+          {role === 'voter' && !leader && isReachable !== false && <Button text="Make leader" click={() => lead(id)} />}
+          {role === 'learner' && <Button text="Make voter" click={() => change({ promote: id })} />}
+          {role !== 'waiting' && <Button text="Remove" click={() => change({ remove: id })} />}
         </div>
       )}
     </article>

@@ -1,9 +1,9 @@
 // Shows the plan and the risks of a membership change before it is made.
-import { useEffect, useState } from 'preact/hooks'
-import { errorText } from '../../base/errors/usage-error.ts'
+
 import type { PlannedChange } from '../../client/cluster/cluster.ts'
-import type { Plan } from '../../protocol/admin.ts'
-import { Dialog, Fault, Table } from '../elements/components.tsx'
+import { useAction } from '../elements/action.ts'
+import { Button, Dialog, Fault, Table } from '../elements/components.tsx'
+import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 
 interface MembershipDialogProps {
@@ -13,26 +13,12 @@ interface MembershipDialogProps {
 }
 
 export function MembershipDialog({ session, change, close }: MembershipDialogProps) {
-  const [plan, setPlan] = useState<Plan | null>(null)
-  const [fault, setFault] = useState<string | null>(null)
-  const [isBusy, setBusy] = useState(false)
-  useEffect(() => {
-    session.db.cluster.plan(change).then(setPlan, (error: unknown) => setFault(errorText(error)))
-  }, [])
-  const apply = async (): Promise<void> => {
-    setBusy(true)
-    setFault(null)
-    try {
-      await applyChange(session, change)
-      close()
-    } catch (error) {
-      setFault(errorText(error))
-      setBusy(false)
-    }
-  }
+  const { data: plan, error } = usePolling(() => session.db.cluster.plan(change), null, [])
+  const { act, fault, isBusy } = useAction()
+  const apply = (): void => act(() => applyChange(session, change).then(close))
   return (
     <Dialog title={titleOf(change)} close={close}>
-      {plan === null && fault === null && <p class="quiet">Checking …</p>}
+      {plan === null && error === null && <p class="quiet">Checking …</p>}
       {plan !== null && (
         <Table columns={['', 'Now', 'After']}>
           <tr>
@@ -58,12 +44,10 @@ export function MembershipDialog({ session, change, close }: MembershipDialogPro
         </p>
       ))}
       <Fault text={plan === null || plan.refused === null ? null : `Not possible now: ${plan.refused}`} />
-      <Fault text={fault} />
+      <Fault text={fault ?? error} />
       <div class="actions">
-        <button type="button" class="plain" onClick={close}>
-          Cancel
-        </button>
-        <button type="button" disabled={isBusy || plan === null || plan.refused !== null} onClick={() => void apply()}>
+        <Button text="Cancel" click={close} />
+        <button type="button" disabled={isBusy || plan === null || plan.refused !== null} onClick={apply}>
           {isBusy ? 'Working …' : titleOf(change)}
         </button>
       </div>

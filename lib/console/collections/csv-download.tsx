@@ -1,11 +1,12 @@
 // The button that saves all records of the table's result as CSV.
+
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { errorText } from '../../base/errors/usage-error.ts'
 import { decodeText } from '../../client/values/encoding.ts'
 import { namespaceOfPrefix } from '../../export/columns.ts'
 import { CsvWriter } from '../../export/row-writer.ts'
 import { type TableRecord, tableRecordOf } from '../../export/table-record.ts'
-import { Fault } from '../elements/components.tsx'
+import { useAction } from '../elements/action.ts'
+import { Button, Fault } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { saveFile } from '../elements/save-file.ts'
 import type { RecordSource } from './record-source.ts'
@@ -19,30 +20,22 @@ interface CsvDownloadProps {
 const resultBytesMax = 200_000_000
 
 export function CsvDownload({ source, reverse }: CsvDownloadProps) {
-  const [recordsRead, setRecordsRead] = useState<number | null>(null)
-  const [fault, setFault] = useState<string | null>(null)
+  const [recordsRead, setRecordsRead] = useState(0)
+  const { act, fault, isBusy } = useAction(() => setRecordsRead(0))
   const [warnings, setWarnings] = useState<readonly string[]>([])
   const leaving = useMemo(() => new AbortController(), [])
   useEffect(() => () => leaving.abort(), [])
   const download = async (): Promise<void> => {
-    setFault(null)
-    setRecordsRead(0)
-    try {
-      const writer = new CsvWriter(false)
-      const content = await readCsv({ source, reverse }, writer, setRecordsRead, leaving.signal)
-      const words = decodeText(source.namespace).match(/[\p{L}\p{N}]+/gu) ?? ['records']
-      saveFile(`${words.join('-')}.csv`, content)
-      setWarnings(writer.warnings())
-    } catch (error) {
-      setFault(errorText(error))
-    }
-    setRecordsRead(null)
+    const writer = new CsvWriter(false)
+    const content = await readCsv({ source, reverse }, writer, setRecordsRead, leaving.signal)
+    const words = decodeText(source.namespace).match(/[\p{L}\p{N}]+/gu) ?? ['records']
+    saveFile(`${words.join('-')}.csv`, content)
+    setWarnings(writer.warnings())
   }
+  const text = isBusy ? `${countText(recordsRead, 'record')} read …` : 'Download CSV'
   return (
     <>
-      <button type="button" class="plain" disabled={recordsRead !== null} onClick={() => void download()}>
-        {recordsRead === null ? 'Download CSV' : `${countText(recordsRead, 'record')} read …`}
-      </button>
+      <Button text={text} disabled={isBusy} click={() => act(download)} />
       <Fault text={fault} />
       {warnings.map(text => (
         <p key={text} class="warn">

@@ -1,10 +1,12 @@
 // Lets the operator choose one of the namespaces that share the indexes of a pattern.
+
 import { listFolder } from '../../client/read/key-tree.ts'
 import type { AdminStore, ListedIndex } from '../../collection/admin/index-admin.ts'
 import { patternText } from '../../collection/admin/patterns.ts'
+import { submitting } from '../elements/action.ts'
 import { Fault } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
-import { addressOf, type TableSelection } from './selection.ts'
+import { addressOf, changeSelection, type TableSelection } from './selection.ts'
 
 const suggestionsMax = 30
 
@@ -22,11 +24,7 @@ export function NamespaceChoice({ db, index, selection }: NamespaceChoiceProps) 
     60_000,
     [db]
   )
-  const open = (event: SubmitEvent): void => {
-    event.preventDefault()
-    const namespace = new FormData(event.currentTarget as HTMLFormElement).get('namespace') as string
-    location.hash = addressOf({ ...selection, namespace })
-  }
+  const open = submitting<'namespace'>(({ namespace }) => changeSelection(selection, { namespace }))
   return (
     <section class="card">
       <h2>Choose a namespace</h2>

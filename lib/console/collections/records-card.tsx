@@ -3,6 +3,7 @@ import { encodeText } from '../../client/values/encoding.ts'
 import type { AdminStore, ListedIndex } from '../../collection/admin/index-admin.ts'
 import { definitionText, fieldName } from '../../collection/admin/index-text.ts'
 import { matchesExactly } from '../../collection/admin/patterns.ts'
+import { Button } from '../elements/components.tsx'
 import { FilterForm } from './filter-form.tsx'
 import { NamespaceChoice } from './namespace-choice.tsx'
 import { RecordPages, ReverseCheckbox } from './record-pages.tsx'
@@ -26,23 +27,15 @@ export function RecordsCard({ db, indexes, selection }: RecordsCardProps) {
   const obstacle = indexId === 0 ? null : obstacleOf(chosen, selection)
   const recordsOf = indexId === 0 ? recordsByKey : recordsByIndex
   const queryAddress = addressOf({ ...selection, reverse: false, cursor: null })
+  const orders = [{ id: 0, text: 'key' }, ...declared.map(each => ({ id: each.id, text: definitionText(each) }))]
+  const orderBy = (id: number): void => changeSelection(selection, { indexId: id, filter: noFilter })
   return (
     <section class="card">
       <div class="tools order">
         <span class="quiet">Sort and filter by</span>
-        {[{ id: 0, text: 'key' }, ...declared.map(each => ({ id: each.id, text: definitionText(each) }))].map(
-          ({ id, text }) => (
-            <button
-              key={id}
-              type="button"
-              class="plain"
-              aria-pressed={id === indexId}
-              onClick={() => changeSelection(selection, { indexId: id, filter: noFilter })}
-            >
-              {text}
-            </button>
-          )
-        )}
+        {orders.map(({ id, text }) => (
+          <Button key={id} text={text} pressed={id === indexId} click={() => orderBy(id)} />
+        ))}
         <ReverseCheckbox selection={selection} />
       </div>
       <div key={queryAddress}>

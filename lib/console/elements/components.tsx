@@ -37,9 +37,17 @@ export function Table({ columns, children }: { readonly columns: string[]; reado
   )
 }
 
-export function Button({ text, click }: { readonly text: string; readonly click: () => void }) {
+interface ButtonProps {
+  readonly text: string
+  readonly click: () => void
+  readonly disabled?: boolean
+  /** For one of several buttons that choose what is shown. */
+  readonly pressed?: boolean
+}
+
+export function Button({ text, click, disabled, pressed }: ButtonProps) {
   return (
-    <button type="button" class="plain" onClick={click}>
+    <button type="button" class="plain" disabled={disabled} aria-pressed={pressed} onClick={click}>
       {text}
     </button>
   )

@@ -8,10 +8,10 @@ interface Loaded<T> {
   readonly error: string | null
 }
 
-/** Calls `load` now, then every `everyMs`, and immediately when an input changes. */
+/** Calls `load` now, then every `everyMs` unless that is null, and immediately when an input changes. */
 export function usePolling<T>(
   load: (signal: AbortSignal) => Promise<T>,
-  everyMs: number,
+  everyMs: number | null,
   inputs: readonly unknown[]
 ): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T>>({ data: null, error: null })
@@ -19,15 +19,14 @@ export function usePolling<T>(
     const control = new AbortController()
     let timer = 0
     const run = async (): Promise<void> => {
-      if (!document.hidden) {
-        try {
-          const data = await load(control.signal)
-          if (!control.signal.aborted) setLoaded({ data, error: null })
-        } catch (error) {
-          if (!control.signal.aborted) setLoaded(({ data }) => ({ data, error: errorText(error) }))
-        }
+      if (document.hidden) return void (timer = window.setTimeout(() => void run(), 250))
+      try {
+        const data = await load(control.signal)
+        if (!control.signal.aborted) setLoaded({ data, error: null })
+      } catch (error) {
+        if (!control.signal.aborted) setLoaded(({ data }) => ({ data, error: errorText(error) }))
       }
-      if (!control.signal.aborted) timer = window.setTimeout(() => void run(), everyMs)
+      if (!control.signal.aborted && everyMs !== null) timer = window.setTimeout(() => void run(), everyMs)
     }
     void run()
     return () => {

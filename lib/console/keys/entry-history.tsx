@@ -1,7 +1,8 @@
 // The earlier values of an entry, compared with the current one, and restored on request.
+
 import { useState } from 'preact/hooks'
-import { errorText } from '../../base/errors/usage-error.ts'
 import type { Change, Entry } from '../../client/client.ts'
+import { useAction } from '../elements/action.ts'
 import { Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf, textOrNull } from '../elements/format.ts'
 import type { ConsoleSession } from '../session/session.ts'
@@ -21,26 +22,20 @@ interface EntryHistoryProps {
 export function EntryHistory({ session, name, present, restore }: EntryHistoryProps) {
   const [changes, setChanges] = useState<readonly Change<Uint8Array>[] | null>(null)
   const [selected, setSelected] = useState<number | null>(null)
-  const [fault, setFault] = useState<string | null>(null)
-  const showFault = (error: unknown): void => setFault(errorText(error))
+  const { act, fault } = useAction()
   const load = async (): Promise<void> => {
-    try {
-      const latest: Change<Uint8Array>[] = []
-      for await (const change of session.db.history(name)) {
-        latest.unshift(change)
-        if (latest.length > changesMax) latest.pop()
-      }
-      setChanges(latest)
-      setFault(null)
-    } catch (error) {
-      showFault(error)
+    const latest: Change<Uint8Array>[] = []
+    for await (const change of session.db.history(name)) {
+      latest.unshift(change)
+      if (latest.length > changesMax) latest.pop()
     }
+    setChanges(latest)
   }
   return (
     <details
       class="card"
       onToggle={event => {
-        if (event.currentTarget.open && changes === null) void load()
+        if (event.currentTarget.open && changes === null) act(load)
       }}
     >
       <summary>History</summary>
@@ -66,7 +61,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
               <div class="comparison">
                 <Difference from={entry.value} to={present?.value ?? new Uint8Array(0)} />
                 {session.access.may('write', { key: name }) && (
-                  <button type="button" onClick={() => void restore(entry).catch(showFault)}>
+                  <button type="button" onClick={() => act(() => restore(entry))}>
                     Restore this version
                   </button>
                 )}

@@ -1,11 +1,12 @@
 // One entry: its value, edited with compare-and-set, its history, and its lease.
-import { useEffect, useState } from 'preact/hooks'
-import { errorText } from '../../base/errors/usage-error.ts'
+
+import { useState } from 'preact/hooks'
+import { hasCode } from '../../base/errors/errors.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
-import { StrettoError } from '../../client/browser.ts'
-import type { Entry, PutOptions } from '../../client/client.ts'
-import { Fact, Fault } from '../elements/components.tsx'
+import type { Entry } from '../../client/client.ts'
+import { useAction } from '../elements/action.ts'
+import { Button, Fact, Fault } from '../elements/components.tsx'
 import { formatNumber, hexLines, textOrNull } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
@@ -23,18 +24,10 @@ interface EntryViewProps {
 
 export function EntryView({ session, name }: EntryViewProps) {
   const [entry, setEntry] = useState<Entry<Uint8Array> | null | undefined>(undefined)
-  const [fault, setFault] = useState<string | null>(null)
-  useEffect(() => {
-    const control = new AbortController()
-    const follow = async (): Promise<void> => {
-      const watch = session.db.watch({ key: name, initial: true, signal: control.signal })
-      for await (const present of followedEntry(watch)) setEntry(present)
-    }
-    follow().catch((error: unknown) => {
-      if (!control.signal.aborted) setFault(errorText(error))
-    })
-    return () => control.abort()
-  }, [])
+  const follow = async (signal: AbortSignal): Promise<void> => {
+    for await (const present of followedEntry(session.db.watch({ key: name, initial: true, signal }))) setEntry(present)
+  }
+  const { error: fault } = usePolling(follow, null, [])
   const text = displayKey(name)
   const slash = text.lastIndexOf('/', text.length - 2) + 1
   return (
@@ -71,7 +64,7 @@ async function restore(
   present: Entry<Uint8Array> | null
 ): Promise<void> {
   const options = keeping(present)
-  const put = async (expiry: PutOptions): Promise<void> =>
+  const put = async (expiry: { ttl?: string; lease?: string | number }): Promise<void> =>
     void (await db.put(key, version.value, { ...options, ...expiry }))
   const lease = version.leaseIdText ?? version.leaseId
   if (lease === 0 || options.lease !== undefined) return await put({})
@@ -89,34 +82,17 @@ function Editor({ session, name, entry }: EditorProps) {
   const editing = editText(stored ?? '')
   const [draft, setDraft] = useDraft(name)
   const mayWrite = session.access.may('write', { key: name })
-  const [fault, setFault] = useState<string | null>(null)
-  /** True while a write is in progress. Edits made meanwhile would be lost with the draft. */
-  const [isBusy, setBusy] = useState(false)
-  const endEdit = (): void => {
-    setDraft(null)
-    setFault(null)
-  }
-  const change = async (write: () => Promise<unknown>): Promise<void> => {
-    setBusy(true)
-    try {
-      await write()
-      endEdit()
-    } catch (error) {
-      const isConflict = error instanceof StrettoError && error.code === 'CONDITION_FAILED'
-      setFault(
-        isConflict
-          ? 'Someone else has changed the entry. Discard your edit to see the current value.'
-          : errorText(error)
-      )
-    } finally {
-      setBusy(false)
-    }
-  }
+  // While a write is in progress, edits would be lost with the draft.
+  const { act, fault, isBusy } = useAction()
+  const change = (write: () => Promise<unknown>, question?: string): void =>
+    act(() => write().then(() => setDraft(null), explainConflict), question)
+  const remove = (): void =>
+    change(() => session.db.delete(name, { ifRevision: entry!.modRevision }), `Delete ${displayKey(name)}?`)
   const save = (): void => {
     const text = editing.toStored(draft?.text ?? '')
     const breaksJson = isJson(stored ?? '') && !isJson(text)
     if (breaksJson && !confirm('The text is no longer valid JSON. Save it anyway?')) return
-    void change(() => session.db.put(name, new TextEncoder().encode(text), keeping(draft?.base ?? null)))
+    change(() => session.db.put(name, new TextEncoder().encode(text), keeping(draft?.base ?? null)))
   }
   const [isWhole, setWhole] = useState(false)
   const isLong = stored !== null && stored.length > editedLengthMax && !isWhole
@@ -159,38 +135,23 @@ function Editor({ session, name, entry }: EditorProps) {
         </p>
       )}
       <div class="actions">
-        {draft !== null && (
-          <button type="button" class="plain" disabled={isBusy} onClick={endEdit}>
-            Discard
-          </button>
-        )}
+        {draft !== null && <Button text="Discard" disabled={isBusy} click={() => change(async () => {})} />}
         {mayWrite && (draft !== null || entry === null) && (
           <button type="button" disabled={isBusy} onClick={save}>
             Save
           </button>
         )}
         {!mayWrite && <span class="quiet">You may only read this key.</span>}
-        {isLong && (
-          <button type="button" class="plain" onClick={() => setWhole(true)}>
-            {mayWrite ? 'Show and edit the whole value' : 'Show the whole value'}
-          </button>
-        )}
-        {mayWrite && draft === null && entry !== null && (
-          <button
-            type="button"
-            class="plain"
-            disabled={isBusy}
-            onClick={() => {
-              if (confirm(`Delete ${displayKey(name)}?`))
-                void change(() => session.db.delete(name, { ifRevision: entry.modRevision }))
-            }}
-          >
-            Delete
-          </button>
-        )}
+        {isLong && <Button text={`Show ${mayWrite ? 'and edit ' : ''}the whole value`} click={() => setWhole(true)} />}
+        {mayWrite && draft === null && entry !== null && <Button text="Delete" disabled={isBusy} click={remove} />}
       </div>
     </section>
   )
+}
+
+function explainConflict(error: unknown): never {
+  if (!hasCode(error, 'CONDITION_FAILED')) throw error
+  throw new Error('Someone else has changed the entry. Discard your edit to see the current value.')
 }
 
 /** When the lease of an entry ends, and the entry with it. */

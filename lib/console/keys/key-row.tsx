@@ -1,7 +1,7 @@
 // One key in a list, with the beginning of its value.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { errorText } from '../../base/errors/usage-error.ts'
 import { formatNumber, previewOf, visibleText } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { displayKey, keyLabel, type StoredKey, toPath } from './key-path.ts'
 
@@ -18,34 +18,26 @@ interface KeyRowProps {
  */
 export function KeyRow({ session, name, prefix }: KeyRowProps) {
   const row = useRef<HTMLLIElement>(null)
-  const [shown, setShown] = useState({ value: '', note: '…' })
+  const [isSeen, setSeen] = useState(false)
+  const read = async (signal: AbortSignal): Promise<{ readonly value?: string; readonly note: string } | null> => {
+    if (!isSeen) return null
+    const entry = await session.db.get(name, { consistency: 'session', signal })
+    if (entry === null) return { note: 'deleted' }
+    return { value: visibleText(previewOf(entry.value)), note: `revision ${formatNumber(entry.modRevision)}` }
+  }
+  const { data: shown, error } = usePolling(read, null, [isSeen])
   useEffect(() => {
-    const control = new AbortController()
-    const read = async (): Promise<void> => {
-      const entry = await session.db.get(name, { consistency: 'session', signal: control.signal })
-      if (entry === null) setShown({ value: '', note: 'deleted' })
-      else setShown({ value: visibleText(previewOf(entry.value)), note: `revision ${formatNumber(entry.modRevision)}` })
-    }
-    const observer = new IntersectionObserver(changes => {
-      if (!changes.some(change => change.isIntersecting)) return
-      observer.disconnect()
-      read().catch((error: unknown) => {
-        if (!control.signal.aborted) setShown({ value: '', note: errorText(error) })
-      })
-    })
+    const observer = new IntersectionObserver(changes => changes.some(each => each.isIntersecting) && setSeen(true))
     observer.observe(row.current!)
-    return () => {
-      observer.disconnect()
-      control.abort()
-    }
+    return () => observer.disconnect()
   }, [])
   return (
     <li ref={row}>
       <a href={`#/keys/at/${toPath(name)}`} title={displayKey(name)}>
         {keyLabel(name, prefix)}
       </a>
-      <code>{shown.value}</code>
-      <span class="quiet">{shown.note}</span>
+      <code>{shown?.value}</code>
+      <span class="quiet">{error ?? shown?.note ?? '…'}</span>
     </li>
   )
 }

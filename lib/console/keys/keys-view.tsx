@@ -1,11 +1,12 @@
 // Browses the keys by prefix, searches them, and shows changes as they happen.
 
 import { useEffect, useState } from 'preact/hooks'
-import { errorText } from '../../base/errors/usage-error.ts'
 import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
 import { TableLink } from '../collections/table-link.tsx'
-import { Fault } from '../elements/components.tsx'
+import { submitting, useAction } from '../elements/action.ts'
+import { Button, Fault } from '../elements/components.tsx'
 import { countText, formatNumber } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
 import { Breadcrumbs } from './breadcrumbs.tsx'
 import { EntryView } from './entry-view.tsx'
@@ -37,23 +38,14 @@ interface FolderProps {
 
 function Folder({ session, prefix }: FolderProps) {
   const [page, setPage] = useState<TreePage | null>(null)
-  const [fault, setFault] = useState<string | null>(null)
+  const { act, fault, isBusy } = useAction()
   const [search, setSearch] = useState('')
   const load = async (from: StoredKey | undefined, before: TreePage['items']): Promise<void> => {
-    try {
-      const { items, next } = await listFolder(session.db, prefix, { from, itemsMax, consistency: 'session' })
-      setPage({ items: [...before, ...items], next })
-      setFault(null)
-    } catch (error) {
-      setFault(errorText(error))
-    }
+    const { items, next } = await listFolder(session.db, prefix, { from, itemsMax, consistency: 'session' })
+    setPage({ items: [...before, ...items], next })
   }
-  useEffect(() => void load(undefined, []), [])
-  const create = (event: SubmitEvent): void => {
-    event.preventDefault()
-    const name = new FormData(event.currentTarget as HTMLFormElement).get('name') as string
-    location.hash = `#/keys/at/${toPath(prefix + name)}`
-  }
+  useEffect(() => act(() => load(undefined, [])), [])
+  const create = submitting<'name'>(({ name }) => (location.hash = `#/keys/at/${toPath(prefix + name)}`))
   return (
     <>
       <Breadcrumbs prefix={prefix} />
@@ -93,9 +85,7 @@ function Folder({ session, prefix }: FolderProps) {
             )}
           </ul>
           {page.next !== null && (
-            <button type="button" class="plain" onClick={() => void load(page.next!, page.items)}>
-              More
-            </button>
+            <Button text="More" disabled={isBusy} click={() => act(() => load(page.next!, page.items))} />
           )}
         </section>
       )}
@@ -112,41 +102,30 @@ interface SearchState {
 
 function SearchResults({ session, prefix, text }: FolderProps & { readonly text: string }) {
   const [state, setState] = useState<SearchState>({ found: [], seen: 0, isDone: false })
-  const [fault, setFault] = useState<string | null>(null)
-  useEffect(() => {
-    const control = new AbortController()
-    const run = async (): Promise<void> => {
-      const terms = { keysOnly: true, consistency: 'stale', signal: control.signal } as const
-      const found = new Map<string, StoredKey>()
-      const add = (key: StoredKey): unknown => found.set(toPath(key), key)
-      const matches = (name: string): boolean => name.toLowerCase().includes(text.toLowerCase())
-      let seen = 0
-      const show = (isDone: boolean): void => setState({ found: [...found.values()], seen, isDone })
-      // The cluster finds the keys that begin with the text without reading the others.
-      for await (const entry of session.db.range({ ...terms, prefix: prefix + text, limit: foundMax }))
-        add(storedKeyOf(entry))
-      if (found.size < foundMax) {
-        show(false)
-        for await (const entry of session.db.range({ ...terms, prefix })) {
-          seen++
-          if (matches(entry.key) || matches(keyLabel(entry.key))) add(storedKeyOf(entry))
-          if (found.size === foundMax) break
-          if (seen % progressKeys === 0) show(false)
-        }
-      }
-      show(true)
-    }
+  const run = async (signal: AbortSignal): Promise<void> => {
     // A pause, so that typing does not start a search for each letter.
-    const timer = window.setTimeout(() => {
-      run().catch((error: unknown) => {
-        if (!control.signal.aborted) setFault(errorText(error))
-      })
-    }, 200)
-    return () => {
-      window.clearTimeout(timer)
-      control.abort()
+    await new Promise(resolve => setTimeout(resolve, 200))
+    const terms = { keysOnly: true, consistency: 'stale', signal } as const
+    const found = new Map<string, StoredKey>()
+    const add = (key: StoredKey): unknown => found.set(toPath(key), key)
+    const matches = (name: string): boolean => name.toLowerCase().includes(text.toLowerCase())
+    let seen = 0
+    const show = (isDone: boolean): void => setState({ found: [...found.values()], seen, isDone })
+    // The cluster finds the keys that begin with the text without reading the others.
+    for await (const entry of session.db.range({ ...terms, prefix: prefix + text, limit: foundMax }))
+      add(storedKeyOf(entry))
+    if (found.size < foundMax) {
+      show(false)
+      for await (const entry of session.db.range({ ...terms, prefix })) {
+        seen++
+        if (matches(entry.key) || matches(keyLabel(entry.key))) add(storedKeyOf(entry))
+        if (found.size === foundMax) break
+        if (seen % progressKeys === 0) show(false)
+      }
     }
-  }, [])
+    show(true)
+  }
+  const { error: fault } = usePolling(run, null, [])
   const { found, seen, isDone } = state
   return (
     <section class="card">

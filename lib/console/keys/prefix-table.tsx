@@ -1,7 +1,9 @@
 // Shows the values under any prefix as a table. The columns are the fields of the records on the current page.
+
 import { RecordPages, ReverseCheckbox } from '../collections/record-pages.tsx'
 import { recordsUnder } from '../collections/record-source.ts'
 import { changeSelection, parseSelection } from '../collections/selection.ts'
+import { submitting } from '../elements/action.ts'
 import type { ViewProps } from '../session/session.ts'
 import { Breadcrumbs } from './breadcrumbs.tsx'
 import { toPath } from './key-path.ts'
@@ -9,11 +11,7 @@ import { toPath } from './key-path.ts'
 export function PrefixTable({ session: { db }, path }: Pick<ViewProps, 'session' | 'path'>) {
   const selection = parseSelection('keys/table', path)
   const prefix = selection.collection
-  const open = (event: SubmitEvent): void => {
-    event.preventDefault()
-    const collection = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string
-    changeSelection(selection, { collection })
-  }
+  const open = submitting<'prefix'>(fields => changeSelection(selection, { collection: fields.prefix }))
   return (
     <>
       <Breadcrumbs prefix={prefix} />

@@ -1,8 +1,9 @@
 // The leases with their remaining time and their keys.
+
 import { useMemo, useState } from 'preact/hooks'
-import { errorText } from '../../base/errors/usage-error.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import type { LeaseInfo } from '../../client/client.ts'
+import { useAction } from '../elements/action.ts'
 import { Button } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
@@ -68,23 +69,15 @@ async function firstLeases({ db }: ConsoleSession, known: KnownLeases): Promise<
 function Lease({ session, lease }: { readonly session: ConsoleSession; readonly lease: ShownLease }) {
   /** All keys, after somebody has asked for them. */
   const [asked, setAsked] = useState<readonly StoredKey[] | null>(null)
-  const [fault, setFault] = useState<string | null>(null)
+  const { act, fault } = useAction()
   const { id, idText, ttl, remaining, keyCount } = lease
   const ref = idText ?? id
   const keys = asked ?? lease.keys?.slice(0, keysShown) ?? []
-  const show = (): void => {
-    setFault(null)
-    session.db.leases.ttl(ref, { keys: true }).then(
-      found => setAsked(found?.keys ?? []),
-      (error: unknown) => setFault(errorText(error))
-    )
-  }
+  const show = (): void => act(async () => setAsked((await session.db.leases.ttl(ref, { keys: true }))?.keys ?? []))
   const { access } = session
   const mayRevoke = access.mayWriteSome('') && (asked ?? lease.keys ?? []).every(key => access.may('write', { key }))
-  const revoke = (): void => {
-    if (confirm(`Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`))
-      session.db.leases.revoke(ref).catch((error: unknown) => setFault(errorText(error)))
-  }
+  const revoke = (): void =>
+    act(() => session.db.leases.revoke(ref), `Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`)
   return (
     <li>
       <div class="names">

@@ -1,5 +1,5 @@
 // Asks for a user and password, or a token.
-import { useState } from 'preact/hooks'
+import { submitting, useAction } from '../elements/action.ts'
 import { Fault } from '../elements/components.tsx'
 import type { ConsoleLogin } from './session.ts'
 
@@ -9,17 +9,12 @@ interface LoginFormProps {
 }
 
 export function LoginForm({ fault, login }: LoginFormProps) {
-  const [isBusy, setBusy] = useState(false)
-  const submit = async (event: SubmitEvent): Promise<void> => {
-    event.preventDefault()
-    const fields = new FormData(event.currentTarget as HTMLFormElement)
-    const [user, secret] = [fields.get('user') as string, fields.get('secret') as string]
-    setBusy(true)
-    await login(user === '' ? { token: secret.trim() } : { user, password: secret })
-    setBusy(false)
-  }
+  const { act, isBusy } = useAction()
+  const submit = submitting<'user' | 'secret'>(({ user, secret }) =>
+    act(() => login(user === '' ? { token: secret.trim() } : { user, password: secret }))
+  )
   return (
-    <form class="card login" onSubmit={event => void submit(event)}>
+    <form class="card login" onSubmit={submit}>
       <h1>stretto</h1>
       <label>
         User

@@ -2,7 +2,7 @@
 import { useMemo, useState } from 'preact/hooks'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
-import { Table } from '../elements/components.tsx'
+import { Button, Table } from '../elements/components.tsx'
 import { formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { toPath } from '../keys/key-path.ts'
@@ -29,9 +29,7 @@ export function TrafficView({ session, machineKind }: ViewProps) {
       ))}
       <div class="tools" role="group" aria-label="Nodes">
         {[null, ...data.nodes.map(({ id }) => id)].map(id => (
-          <button type="button" class="plain" key={id} aria-pressed={id === chosen} onClick={() => setChosen(id)}>
-            {id ?? 'All nodes'}
-          </button>
+          <Button key={id} text={id ?? 'All nodes'} pressed={id === chosen} click={() => setChosen(id)} />
         ))}
       </div>
       {nodes.length > 0 && <Figures key={chosen ?? ''} nodes={nodes} machineKind={machineKind} />}
