@@ -68,29 +68,25 @@ function useHash(): string {
 
 function Console() {
   const [session, setSession] = useState<ConsoleSession | null>(null)
-  const [needsLogin, setNeedsLogin] = useState(false)
-  const [fault, setFault] = useState<string | null>(null)
+  const [form, setForm] = useState<{ readonly fault: string | null } | null>(null)
   const hash = useHash()
-  const showForm = (reason: string | null): void => {
-    setSession(null)
-    setNeedsLogin(true)
-    setFault(reason)
-  }
+  const showForm = (fault: string | null): void => setForm({ fault })
   const open = async (credentials: ConsoleLogin): Promise<void> => {
-    const next = new ConsoleSession(credentials)
+    const next = new ConsoleSession(credentials, session?.anyMember.address)
     try {
       await next.checkLogin()
       next.onRefused = () =>
         showForm(`${next.hasLogin ? 'Your login has ended' : 'The cluster needs a login'}. Log in to continue.`)
       setSession(next)
+      setForm(null)
     } catch (error) {
       next.close()
       showForm(credentials === null ? null : (error as Error).message)
     }
   }
   useEffect(() => void open(null), [])
-  if (session === null)
-    return needsLogin ? <LoginForm fault={fault} login={open} /> : <p class="quiet wait">Connecting …</p>
+  if (form !== null) return <LoginForm fault={form.fault} login={open} />
+  if (session === null) return <p class="quiet wait">Connecting …</p>
   const logOut = (): void => {
     if (!mayLeave()) return
     session.close()
@@ -99,21 +95,20 @@ function Console() {
   return <Page session={session} hash={hash} logOut={logOut} />
 }
 
-function Page({
-  session,
-  hash,
-  logOut
-}: Pick<ViewProps, 'session'> & { readonly hash: string; logOut(this: void): void }) {
-  const [machineKind, setMachineKind] = useState<ConsoleMachineKind | null>(null)
+interface PageProps {
+  readonly session: ConsoleSession
+  readonly hash: string
+  readonly logOut: () => void
+}
+
+function Page({ session, hash, logOut }: PageProps) {
   // This also learns the members, which must be known before the node of this page fails, whichever view is open.
-  useEffect(() => void session.machineKind().then(setMachineKind), [])
+  const machineKind = usePolling(() => session.machineKind(), null, []).data
   const [, wanted, path = ''] = /^#\/(\w+)\/?(.*)$/.exec(hash) ?? []
   const tabs = Object.entries(views).filter(([, { needs }]) => needs === undefined || needs === machineKind)
   const [name, { view: View, needs, forAdmins }] = tabs.find(([id]) => id === wanted) ?? tabs[0]!
-  const { data, error } = usePolling(() => session.refreshAccess(machineKind).then(() => machineKind), 60_000, [
-    name,
-    machineKind
-  ])
+  const loadAccess = () => session.refreshAccess(machineKind).then(() => machineKind)
+  const { data, error } = usePolling(loadAccess, 60_000, [name, machineKind])
   const { user, isAdmin } = session.access
   // The view of the cluster must also appear while no node can say what the user may do.
   const isWaiting = data === null && error === null && (needs ?? forAdmins) !== undefined

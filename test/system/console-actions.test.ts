@@ -119,6 +119,16 @@ t.test('the actions of the console', { skip }, async t => {
     t.equal(await db.get('cancelled'), null)
   })
 
+  await t.test('a view that is opened in a hidden page loads when the page is visible', async t => {
+    await page.evaluate("Object.defineProperty(document, 'hidden', { value: true, configurable: true })")
+    await open('keys/at/lines')
+    await page.shows('lines\n\nLoading')
+    await page.evaluate('new Promise(resolve => setTimeout(resolve, 200))')
+    t.notMatch(await page.text(), /Created at/)
+    await page.evaluate('delete document.hidden')
+    await page.shows('Created at')
+  })
+
   await t.test('a quota keeps the limit that is left empty, and is deleted after a question', async t => {
     await db.quotas.set('orders/', { maxBytes: 4_096, maxKeys: 5 })
     await open('quotas')

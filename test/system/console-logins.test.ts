@@ -4,7 +4,7 @@ import { type Test, t } from 'tap'
 import { type Client, connect } from '../../lib/client/client.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
-import { ask, RealCluster } from '../helpers/cluster/real-cluster.ts'
+import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 import { TcpProxy } from '../helpers/node/tcp-proxy.ts'
 import { until } from '../helpers/time/awaited.ts'
 import { CertificateDirectory, TestAuthority } from '../helpers/tls/certificates.ts'
@@ -30,11 +30,15 @@ function connectRoot(t: Test, address: string): Client {
   return db
 }
 
-async function logIn(page: OpenedPage, user: string, secret: string): Promise<void> {
+async function submitLogin(page: OpenedPage, user: string, secret: string): Promise<void> {
   await page.fill('[name=user]', user)
   await page.fill('[name=secret]', secret)
   await page.click('Log in')
-  await until('the answer to the login', async () => /Log out|too many|wrong/.test(await page.text()))
+}
+
+async function logIn(page: OpenedPage, user: string, secret: string): Promise<void> {
+  await submitLogin(page, user, secret)
+  await page.shows('Log out')
 }
 
 const textsOf = (page: OpenedPage, selector: string): Promise<unknown> =>
@@ -70,10 +74,27 @@ t.test('a limited user is offered only what it may do', { skip }, async t => {
   const address = cluster.address('n1')
   const page = await OpenedPage.open(t, chromiumFile!, `http://${address}/`)
   await page.shows('Members')
+  await page.evaluate(`
+    challenges = []
+    fetchNow = fetch
+    fetch = async (...terms) => {
+      const response = await fetchNow(...terms)
+      if (response.status === 401) challenges.push(response.headers.get('www-authenticate'))
+      return response
+    }`)
   await enableUsers(cluster.client())
   await page.shows('The cluster needs a login')
-  const { headers } = await ask(address, '/status', { headers: { 'x-requested-with': 'console' } })
-  t.match(headers['www-authenticate'], /^Bearer /, 'a browser has no password box for this scheme')
+  t.match(await page.evaluate('challenges'), [/^Bearer /], 'a browser has no password box for this scheme')
+
+  // The refusal of this login takes longer than the pause between two checks of a login.
+  await page.evaluate(`
+    sendNow = WebSocket.prototype.send
+    WebSocket.prototype.send = function (data) { setTimeout(sendNow.bind(this, data.slice(0)), 1200) }`)
+  await submitLogin(page, 'nobody', password)
+  await until('the form with the refusal', async () =>
+    /or token\s+(wrong user|Your login has ended)/.test(await page.text())
+  )
+  await page.evaluate('WebSocket.prototype.send = sendNow')
 
   const db = connectRoot(t, address)
   for (const key of ['orders/1', 'team-a/plan', 'currency', 'log/2', 'log/7', 'secret']) await db.put(key, 'a value')
@@ -91,6 +112,10 @@ t.test('a limited user is offered only what it may do', { skip }, async t => {
   t.strictSame(await textsOf(page, 'main button'), [])
   await page.evaluate("location.hash = '#/keys/in/private/'")
   await page.shows('This needs the permission read for private/')
+  await page.evaluate("location.hash = '#/keys/at/secret'")
+  await page.shows('This needs the permission read for secret')
+  await page.evaluate("location.hash = '#/keys/table/'")
+  await page.shows('You may read only these keys')
 
   await page.click('Locks')
   await page.click('team-a/')
@@ -108,7 +133,8 @@ t.test('a limited user is offered only what it may do', { skip }, async t => {
   await page.click('Pause')
   await page.shows('paused')
 
-  for (const view of ['Traffic', 'Quotas', 'Backup']) {
+  await db.put('secret', 'a value', { ttl: '1h' })
+  for (const view of ['Leases', 'Traffic', 'Quotas', 'Backup']) {
     await page.click(view)
     await page.shows('This needs the permission admin')
     await page.click('Cluster')
@@ -118,6 +144,25 @@ t.test('a limited user is offered only what it may do', { skip }, async t => {
   await db.auth.grantPermission('team', 'admin')
   await page.click('Traffic')
   await page.shows('All nodes')
+  await page.click('Leases')
+  await page.shows('1 key that you may not read')
+  t.strictSame(await textsOf(page, 'main button'), [])
+})
+
+t.test('a login begins and ends while the node of the page is down', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t)
+  await enableUsers(cluster.client())
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/`)
+  await logIn(page, 'root', password)
+  await page.shows('3 alive')
+  await cluster.node('n1').stop()
+  await page.shows('2 alive')
+  await page.click('Log out')
+  await logIn(page, 'ada', password)
+  await page.shows('2 alive')
+  t.strictSame(await textsOf(page, '.user'), ['ada'])
+  await connectRoot(t, cluster.address('n2')).auth.setPassword('ada', 'another password')
+  await page.shows('Your login has ended')
 })
 
 t.test('an ended login returns to the form, behind a proxy', { skip }, async t => {

@@ -78,7 +78,7 @@ function Summary({ cluster }: { readonly cluster: ClusterState }) {
       </span>
       {backup !== null && <span class="quiet">Backup: {backup}</span>}
       {open.length > 0 && (
-        <span class="badge warn">Open to any machine that reaches {open.join(', ')}: set --require-auth</span>
+        <span class="badge warn">Open to any machine that reaches {open.join(', ')}: remove --no-require-auth</span>
       )}
     </section>
   )

@@ -2,9 +2,10 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
+import { parseSelection } from '../collections/selection.ts'
 import { TableLink } from '../collections/table-link.tsx'
 import { submitting, useAction } from '../elements/action.ts'
-import { Button, Fault } from '../elements/components.tsx'
+import { Button, Fault, Refusal } from '../elements/components.tsx'
 import { countText, formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
@@ -24,11 +25,16 @@ const progressKeys = 5_000
 /** `path` is `in/PREFIX` for a directory, `table/PREFIX` for its table, and `at/KEY` for an entry. */
 export function KeysView({ session, path }: ViewProps) {
   const [kind, rest] = splitPath(path)
-  if (kind === 'at') return <EntryView key={rest} session={session} name={fromPath(rest)} />
+  const { access } = session
+  if (kind === 'at') {
+    const key = fromPath(rest)
+    if (!access.may('read', { key })) return <Refusal permission="read" keys={displayKey(key)} />
+    return <EntryView key={rest} session={session} name={key} />
+  }
+  const prefix = kind === 'table' ? parseSelection('keys/table', rest).collection : displayKey(fromPath(rest))
+  if (!access.may('read', { prefix })) return <ReadableKeys key={rest} session={session} prefix={prefix} />
   if (kind === 'table') return <PrefixTable session={session} path={rest} />
-  const prefix = displayKey(fromPath(rest))
-  const View = session.access.may('read', { prefix }) ? Folder : ReadableKeys
-  return <View key={rest} session={session} prefix={prefix} />
+  return <Folder key={rest} session={session} prefix={prefix} />
 }
 
 interface FolderProps {

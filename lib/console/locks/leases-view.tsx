@@ -1,10 +1,11 @@
 // The leases with their remaining time and their keys.
 
 import { useMemo, useState } from 'preact/hooks'
+import { hasCode } from '../../base/errors/errors.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import type { LeaseInfo } from '../../client/client.ts'
 import { useAction } from '../elements/action.ts'
-import { Button } from '../elements/components.tsx'
+import { Button, Refusal } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { displayKey, keyLabel, type StoredKey, toPath } from '../keys/key-path.ts'
@@ -24,7 +25,8 @@ type KnownLeases = Map<string | number, ShownLease>
 
 export function LeasesView({ session }: ViewProps) {
   const known: KnownLeases = useMemo(() => new Map(), [session])
-  const { data, error } = usePolling(() => firstLeases(session, known), 2_000, [session])
+  const { data, error } = usePolling(() => firstLeases(session, known).catch(ignoreDenial), 2_000, [session])
+  if (data === undefined) return <Refusal permission="admin" />
   if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
   return (
     <section class="card">
@@ -39,6 +41,11 @@ export function LeasesView({ session }: ViewProps) {
       {data.length === leasesMax && <p class="quiet">Only the first {leasesMax} are shown.</p>}
     </section>
   )
+}
+
+/** An administrator may list a lease whose keys it may not read, and other users may list only some leases. */
+function ignoreDenial(error: unknown): undefined {
+  if (!hasCode(error, 'PERMISSION_DENIED')) throw error
 }
 
 /**
@@ -57,7 +64,7 @@ async function firstLeases({ db }: ConsoleSession, known: KnownLeases): Promise<
       const ref = lease.idText ?? lease.id
       const before = known.get(ref)
       if (before?.keyCount === lease.keyCount) return { ...lease, keys: before.keys }
-      const found = await db.leases.ttl(ref, { keys: true, consistency: 'session' })
+      const found = await db.leases.ttl(ref, { keys: true, consistency: 'session' }).catch(ignoreDenial)
       return { ...lease, keys: found?.keys ?? [] }
     })
   )
@@ -75,7 +82,9 @@ function Lease({ session, lease }: { readonly session: ConsoleSession; readonly 
   const keys = asked ?? lease.keys?.slice(0, keysShown) ?? []
   const show = (): void => act(async () => setAsked((await session.db.leases.ttl(ref, { keys: true }))?.keys ?? []))
   const { access } = session
-  const mayRevoke = access.mayWriteSome('') && (asked ?? lease.keys ?? []).every(key => access.may('write', { key }))
+  const named = asked ?? lease.keys
+  const isHidden = named?.length === 0 && keyCount > 0
+  const mayRevoke = !isHidden && access.mayWriteSome('') && (named ?? []).every(key => access.may('write', { key }))
   const revoke = (): void =>
     act(() => session.db.leases.revoke(ref), `Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`)
   return (
@@ -85,7 +94,8 @@ function Lease({ session, lease }: { readonly session: ConsoleSession; readonly 
           <LeasedKey key={toPath(key)} name={key} />
         ))}
         {keyCount === 0 && <span class="quiet">no keys</span>}
-        {keyCount > (asked === null ? keys.length : keysShown) && (
+        {isHidden && <span class="quiet">{countText(keyCount, 'key')} that you may not read</span>}
+        {!isHidden && keyCount > (asked === null ? keys.length : keysShown) && (
           <button
             type="button"
             class="plain"

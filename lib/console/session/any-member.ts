@@ -10,10 +10,10 @@ export class AnyMember {
   #address: string
   #memberAddresses: readonly string[] = []
 
-  constructor(fetch: Fetch, pageAddress: string) {
+  constructor(fetch: Fetch, pageAddress: string, firstAddress = pageAddress) {
     this.#fetch = fetch
     this.#pageAddress = pageAddress
-    this.#address = pageAddress
+    this.#address = firstAddress
   }
 
   /** The node that has answered last. */
