@@ -74,7 +74,7 @@ const move = async ({ client, received }, to, news) => {
   client.io.uri = 'http://127.0.0.1:1'
   client.io.engine.close()
   await gone
-  await until('the stored session', async () => (await stores[0].db.get(`socket.io/sessions/${client._pid}`)) !== null)
+  await until('the stored session', async () => (await stores[0].db.sub('socket.io/sessions/', 'bytes').get(client._pid)) !== null)
   for (const value of news) b.io.to('readers').emit('news', value)
   b.io.to('others').emit('news', 'for others')
   client.io.uri = to.url
