@@ -12,6 +12,15 @@ const secret = 'hunter2'
 const parse = (bytes: Uint8Array): unknown => JSON.parse(Buffer.from(bytes).toString())
 const codec = { encode: (value: unknown) => Buffer.from(JSON.stringify(value)), decode: parse }
 
+/** Like the result of a library that returns errors instead of throwing them. */
+class Failure {
+  readonly error: unknown
+
+  constructor(error: unknown) {
+    this.error = error
+  }
+}
+
 /** Encodings, each with a stored text that it rejects in an error that quotes the secret. */
 const encodings = {
   JSON: { encoding: 'json' as never, stored: secret },
@@ -77,6 +86,8 @@ for (const [name, { encoding, stored }] of Object.entries(encodings)) {
       [() => config.get('mail').catch(wrap), /Error: no mail\n +at .*\ncause: the value of 'config\/mail'/s],
       [() => Promise.any([wrap(1), config.get('mail')]), /AggregateError.*\ncause: the value of 'config\/mail'/s],
       [() => Promise.allSettled([config.get('mail')]).then(wrap), /no mail.*\ncause: the value of 'config\/mail'/s],
+      [() => config.get('mail').catch(error => wrap(new Map([['mail', error]]))), /no mail.*\ncause: the value of/s],
+      [() => config.get('mail').catch(error => wrap(new Failure(error))), /no mail.*\ncause: the value of/s],
       [() => config.put('mail', valid, { ifRevision: 1 }), /CONDITION_FAILED StrettoError: not applied.*\n +at /],
       [() => config.transact(tx => tx.put('mail', valid, { ifAbsent: true })), /must not exist.*\n +at /]
     ] as const) {
