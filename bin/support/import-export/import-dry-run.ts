@@ -39,8 +39,10 @@ export async function checkImport(
   printWarning(`${good} valid, and nothing was written`)
 }
 
-function printEntry({ key, value }: ImportedEntry, options: ClientOptions): void {
-  if (outputOf(options) === 'json') return printJson({ ...jsonOfBytes('key', key), ...jsonOfBytes('value', value) })
+function printEntry({ key, value, ttl: ms }: ImportedEntry, options: ClientOptions): void {
+  const ttl = ms === undefined ? undefined : `${ms}ms`
+  if (outputOf(options) === 'json')
+    return printJson({ ...jsonOfBytes('key', key), ...jsonOfBytes('value', value), ttl })
   const text = Buffer.from(value).toString()
-  printLine(`${formatKey(key)}  ${formatText(shorten(text, shownCharactersMax))}`)
+  printLine(`${formatKey(key)}  ${formatText(shorten(text, shownCharactersMax))}${ttl ? `  (ttl ${ttl})` : ''}`)
 }
