@@ -238,7 +238,10 @@ class Wire {
       events: (revision, changes, receivers) => client.receive(writeEvents(revision, changes, receivers)),
       entries: (number, page) => client.receive(writeEntries({ number, ...page })),
       progress: (revision, numbers) => client.receive(writeProgress({ revision, numbers })),
-      ended: (_, error) => t.fail(error.message)
+      ended: (number, { code, fate, message }) => {
+        if (code === 'COMPACTED') client.refuse({ number, code, fate, text: message, retryAfterMs: null }, client.path!)
+        else t.fail(message)
+      }
     })
   }
 }

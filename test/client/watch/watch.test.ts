@@ -86,18 +86,21 @@ t.test('history that one node has compacted is requested from another one before
     harness.refuse(compacted, path)
     harness.turn()
     t.strictSame(path.take(), [])
-    t.match(other.take().map(asked), [{ after: 4, failIfCompacted: lost === 'throw' }], 'nobody is left after this one')
+    t.match(other.take().map(asked), [{ after: 4, failIfCompacted: true }])
     harness.receive(put(1, 5, 'a', '1'), other)
     t.match(await watch.next(), { value: { revision: 5 } }, 'it has what was missing')
     harness.refuse(compacted, other)
     harness.turn()
-    t.match(path.take().map(asked), [{ after: 5, failIfCompacted: lost === 'throw' }], 'the first may have it by then')
+    t.match(path.take().map(asked), [{ after: 5, failIfCompacted: true }], 'the first may have it by then')
+    harness.refuse(compacted, path)
+    harness.turn()
     if (lost === 'reset') {
+      harness.turn()
+      t.match(path.take().map(asked), [{ after: 5, failIfCompacted: false }], 'no node is left')
       harness.receive(page(1, 22, { b: '3' }, { anew: true }), path)
       t.match(await watch.next(), { value: { revision: 22, reset: true } })
       await watch.return()
     } else {
-      harness.refuse(compacted, path)
       await t.rejects(watch.next(), { code: 'COMPACTED' })
     }
     t.strictSame(harness.openNumbers, [])
@@ -127,25 +130,22 @@ t.test('a watch continues at another node when one has corrupt data, and ends wh
   await t.rejects(watch.next(), { code: 'CORRUPT' })
 })
 
-t.test("without a second connection, a watch restarts at once, or ends with `lost: 'throw'`", async t => {
+t.test("without another node, a watch restarts, or ends with `lost: 'throw'`", async t => {
+  const compacted = { code: 'COMPACTED', fate: 'not-applied', text: '', retryAfterMs: null } as const
   const harness = new WatchClient()
   const watch = harness.watch({ prefix: '', fromRevision: 5 })
-  t.match(harness.path!.take().map(asked), [{ failIfCompacted: false }])
-  await watch.return()
-  const throwing = harness.watch({ prefix: '', fromRevision: 5, lost: 'throw' })
-  harness.refuse({ number: 2, code: 'COMPACTED', fate: 'not-applied', text: '', retryAfterMs: null }, harness.path!)
-  await t.rejects(throwing.next(), { code: 'COMPACTED' })
-
-  // The second link was there when it was asked to hold out, and is gone by now.
   harness.path!.take()
-  harness.other = new FakeConnection('n2')
-  const third = harness.watch({ prefix: '', fromRevision: 5 })
-  t.match(harness.path!.take().map(asked), [{ failIfCompacted: true }])
-  harness.other = null
-  harness.refuse({ number: 3, code: 'COMPACTED', fate: 'not-applied', text: '', retryAfterMs: null }, harness.path!)
+  harness.refuse({ ...compacted, number: 1 }, harness.path!)
+  harness.turn()
+  t.ok(harness.turnAsked)
   harness.turn()
   t.match(harness.path!.take().map(asked), [{ after: 4, failIfCompacted: false }])
-  await third.return()
+  await watch.return()
+
+  const throwing = harness.watch({ prefix: '', fromRevision: 5, lost: 'throw' })
+  harness.refuse({ ...compacted, number: 2 }, harness.path!)
+  harness.turn()
+  await t.rejects(throwing.next(), { code: 'COMPACTED' })
 })
 
 t.test('the transfer of the current entries resumes after the last key, or restarts', async t => {
