@@ -6,7 +6,7 @@ import { LatencyHistogram } from '../../base/latency-histogram.ts'
 import type { Node } from '../../node/node.ts'
 import type { ReadTimeline } from '../../node/requests/reads.ts'
 import type { NodeLog } from '../../node/run/log.ts'
-import { outcomeOf, stagesOfWrite, type WriteOutcome } from '../../node/run/write-outcome.ts'
+import { firstRevisionOf, outcomeOf, stagesOfWrite, type WriteOutcome } from '../../node/run/write-outcome.ts'
 import type { ServerMachine } from '../../node/server-machine.ts'
 import type { WriteResult } from '../../node/write-result.ts'
 import type { ServerOptions } from '../../options/options.ts'
@@ -181,7 +181,8 @@ export class ConnectionObserver {
           { caller, address: this.#identity.address },
           request.count,
           request.calls ?? request.content,
-          outcome
+          outcome,
+          auditsWrites && result.kind !== 'refused' && outcome.refused === 0 ? firstRevisionOf(result) : 0
         )
     }
     if (!request.explain && now - request.arrivedAt < this.#slowMs) return result
