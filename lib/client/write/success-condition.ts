@@ -7,6 +7,7 @@
 import type { CommandResult } from '../../protocol/command-result.ts'
 import { summarizeTxn, txnSummary } from '../../protocol/kv/txn-summary.ts'
 import { unpackResult } from '../results.ts'
+import { hasTtl } from './separate-ttls.ts'
 
 export type SuccessCondition =
   /** All comparisons of the transaction hold. It has no operations for the other case. */
@@ -39,5 +40,5 @@ export function meetsCondition(result: CommandResult, condition: SuccessConditio
   }
   if (answer === null) return null
   const ttlMs = Number(unpackResult(answer)[0])
-  return condition === 'lease' ? ttlMs > 0 : condition === `ttl${ttlMs}`
+  return condition === 'lease' ? ttlMs > 0 : hasTtl(ttlMs, Number(condition.slice('ttl'.length)))
 }

@@ -22,6 +22,8 @@ export class StagedLeases {
   readonly #granted = new Set<LeaseId>()
   /** Leases granted by puts of this command, by their ttl. */
   readonly #bound = new Map<number, number>()
+  /** The search for a free id continues here, or its time would grow with the square of the leases. */
+  #spareNumber = 0
   #digest = 0
 
   constructor(table: LeaseTable, batch: CommandBatch, number: number) {
@@ -32,8 +34,10 @@ export class StagedLeases {
 
   /** Returns the id; null if the command has granted more leases than a record has command numbers. */
   grant(ttlMs: number, bound = false): number | null {
-    const id = freeLeaseId(this.#table, this.#batch, this.#number, this.#granted)
-    if (id !== null) this.grantAs(id, ttlMs, bound)
+    const id = freeLeaseId(this.#table, this.#batch, this.#number, this.#granted, this.#spareNumber)
+    if (id === null) return null
+    this.#spareNumber = id - leaseIdAt(this.#batch.index, 0)
+    this.grantAs(id, ttlMs, bound)
     return id
   }
 
@@ -74,7 +78,7 @@ export class StagedLeases {
 
   /**
    * The lease for the key of a put, 0 for none; null if it names a lease that does not exist. Puts of one transaction
-   * with the same ttl share a lease, since they expire together anyway.
+   * with the same ttl share a lease, which clients avoid (`separate-ttls.ts`).
    */
   leaseForPut({ leaseId = 0, ttlMs = 0 }: PutCommand): LeaseId | null {
     if (leaseId !== 0) return this.#table.find(leaseId) === undefined ? null : leaseId
@@ -101,11 +105,12 @@ export function freeLeaseId(
   table: LeaseTable,
   { index, count }: CommandBatch,
   number: number,
-  granted: ReadonlySet<LeaseId> = none
+  granted: ReadonlySet<LeaseId> = none,
+  spareNumber = 0
 ): number | null {
   const own = leaseIdAt(index, number)
   if (!granted.has(own) && !table.has(own)) return own
-  for (let other = count; other < commandCountMax; other++) {
+  for (let other = Math.max(count, spareNumber); other < commandCountMax; other++) {
     const id = leaseIdAt(index, other)
     if (!granted.has(id) && !table.has(id)) return id
   }
