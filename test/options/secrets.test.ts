@@ -1,9 +1,12 @@
 // A secret in the wrong place is not printed, and a placeholder is not taken for a secret.
 import { generateKeyPairSync } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { t } from 'tap'
 import { runProgram } from '../../bin/program.ts'
 import { connect } from '../../lib/client/client.ts'
+import { readBackupKeyFile } from '../../lib/options/backup-keys.ts'
 import { readSecretValue } from '../../lib/options/peer-secret.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 
@@ -67,5 +70,14 @@ t.test('a client that is logged does not show its login', async t => {
     const text = inspect(db, { depth: null })
     await db.close()
     t.notOk(text.includes(hexadecimal))
+  }
+})
+
+t.test('a backup key in UTF-16 is to be saved again, and not to be replaced', async t => {
+  const file = join(t.testdir({}), 'key')
+  const bytes = Buffer.from(`\ufeff${hexadecimal}\r\n`, 'utf16le')
+  for (const content of [bytes, Buffer.from(bytes).swap16()]) {
+    writeFileSync(file, content, { mode: 0o600 })
+    t.throws(() => readBackupKeyFile(file), { message: /is in UTF-16: save it as UTF-8$/ })
   }
 })
