@@ -175,6 +175,16 @@ t.test('an ended login returns to the form, behind a proxy', { skip }, async t =
   // The other members refuse the origin of this page, so the browser reaches only one.
   const page = await OpenedPage.open(t, chromiumFile!, `http://127.0.0.1:${proxy.port}/`)
   await endLogins(t, page, connectRoot(t, address))
+  await logIn(page, 'root', password)
+  await page.click('Traffic')
+  await page.shows(`--allow-origin http://127.0.0.1:${proxy.port}`)
+})
+
+t.test('a refusal by another member is shown as one, and does not end the session', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 2, ownArgs: { n2: ['--require-auth'] } })
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/#/traffic`)
+  await page.shows('The browser is refused by n2')
+  t.notMatch(await page.text(), /Password or token/)
 })
 
 t.test('an ended login returns to the form, at a closed node with TLS', { skip }, async t => {

@@ -55,8 +55,9 @@ export class TrafficLoader {
 }
 
 function failureText({ id, address }: { readonly id: string; readonly address: string }, error: unknown): string {
-  const failure = error instanceof StrettoError ? 'is refused by' : 'cannot reach'
-  return `The browser ${failure} ${id} at ${address} (${textOfThrown(error)}), so its requests are missing here.`
+  const cause = `${id} at ${address} (${textOfThrown(error)}), so its requests are missing here.`
+  if (error instanceof StrettoError) return `The browser is refused by ${cause}`
+  return `The browser cannot reach ${cause} If it runs, check the route and its --allow-origin ${location.origin}.`
 }
 
 export interface SlowRequest extends SlowLine {
