@@ -46,8 +46,12 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
     ]
   },
   ycsb: oneRun(`ycsb-a,ycsb-c --in-flight 64 --connections 16 --peer etcd ${sixRounds}`),
-  values: { runs: [{ options: valuesOf('64KiB', 4_096), label: '64 KiB' }] },
-  large: { runs: [{ options: valuesOf('1MiB', 256), label: '1 MiB' }] },
+  values: {
+    runs: [
+      { options: valuesOf('64KiB', 4_096), label: '64 KiB' },
+      { options: valuesOf('1MiB', 256), label: '1 MiB' }
+    ]
+  },
   keys: {
     runs: [
       { options: getsOf(10_000), label: '10,000 keys' },
@@ -62,7 +66,11 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
   contention: oneRun(`contention --calls record,order,count --peer postgres ${sixRounds}`),
   rush: rushOf('--calls update,transact --peer postgres'),
   'rush-reads': rushOf('--calls reads,order'),
-  transfer: oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
+  transfer: {
+    ...oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
+    omitted: /^1 branch, 1 caller/
+  },
+  build: oneRun('at-size --calls build-busy --peer postgres --rounds 4'),
   jobs: oneRun(`jobs --peer redis ${sixRounds}`)
 }
 

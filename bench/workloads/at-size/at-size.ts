@@ -28,7 +28,7 @@ export const atSizeWorkload: Workload = {
 
 function plan(settings: WorkloadSettings): Case<OrderStore>[] {
   if (!reportsThreads()) throw new UsageError('the workload at-size needs the statistics of threads in /proc of Linux')
-  const { records, calls, rounds = 5, perSecond = 10 } = settings
+  const { records, calls, rounds = 5, perSecond = 300 } = settings
   const orders = ordersOf(records)
   const answers = answersOf(orders)
   const loadMs = 4_000 + records / 10

@@ -79,9 +79,13 @@ export async function measureBuild(store: OrderStore, number: number, writesPerS
       )
     )
   }
-  const timer = writesPerSecond === 0 ? undefined : setInterval(write, 1_000 / writesPerSecond)
-  if (writesPerSecond > 0) write()
   const begun = performance.now()
+  // A timer rounds its interval and drops late ticks, which would give each store another rate.
+  const writeDue = (): void => {
+    while (writes.length < ((performance.now() - begun) * writesPerSecond) / 1_000) write()
+  }
+  const timer = writesPerSecond === 0 ? undefined : setInterval(writeDue, 1_000 / writesPerSecond)
+  writeDue()
   await store.build(number).finally(() => clearInterval(timer))
   const seconds = (performance.now() - begun) / 1_000
   const times: number[] = []
