@@ -47,13 +47,14 @@ An import can be run again, or continued with the --from-line that it prints. It
 
 With --into, the file is a table. A cell of CSV is text unless --types says otherwise, and an empty cell is null.
 The types are text, number, boolean, date, utc (a date without a zone that is in UTC), json, and the arrays of PostgreSQL text[] and number[].
-With a question mark, as in bio:text?, an empty cell leaves the field out, and so does "" with any other type. Without --types, the command suggests them.
-Without --round, a number that would be rounded is refused, and a whole number is refused even with it.
+With a question mark, as in bio:text?, an empty cell leaves the field out. Except with text?, so does "".
+Without --types, the command suggests them.
+Without --round, a number that would be rounded is refused, and a whole number is never rounded.
 Local times without an offset can only be imported as text.
 If the text of --null has a colon, put another before it, as in --null ':0000-00-00 00:00:00'.
 --encoding takes the names that TextDecoder knows, so convert other encodings with iconv.
 A row with a time such as 30d in the column (ttl) is deleted after this time.
-It reports each kind of change that it makes to cells, such as a time that loses its microseconds.
+The command reports each kind of change that it makes to cells, such as a time that loses its microseconds.
 
 Without --into, each line has "key" and "value", or "keyBase64" and "valueBase64"; other fields are ignored with a warning.
 A "value" that is an object or an array is stored as JSON.
