@@ -1,6 +1,6 @@
 // A store without the option `log` prints what needs an action, and nothing else.
 import { once } from 'node:events'
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs'
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { Worker } from 'node:worker_threads'
@@ -55,6 +55,20 @@ t.test('the first start, a restore and a restart of an ephemeral store print not
   const { backupTo, printed, start } = setUp(t)
   for (const name of ['first', 'second', 'second']) await (await start(name, { backupTo, ephemeral: true })).stop()
   t.strictSame(printed, [])
+})
+
+t.test('an ephemeral node that leaves a running cluster does not print that its last upload has failed', async t => {
+  const { bucket, backupTo, printed, start } = setUp(t)
+  const [first, listen] = (await freePorts(2)).map(port => `127.0.0.1:${port}`) as [string, string]
+  await start('n1', { listen: first, backupTo, ephemeral: true })
+  const learner = await start('n2', { id: 'n2', listen, backupTo, ephemeral: true, join: [first], learner: true })
+  renameSync(bucket, `${bucket}-gone`)
+  // An upload in progress would otherwise create the directory again.
+  writeFileSync(bucket, '')
+  await learner.stop()
+  rmSync(bucket)
+  renameSync(`${bucket}-gone`, bucket)
+  t.notMatch(printed.join(''), /may be missing the last writes/)
 })
 
 t.test('a member that joins, and restarts at another address, prints nothing', async t => {
