@@ -104,3 +104,15 @@ void t.test('a further connection stays while a range uses it', async t => {
   }
   t.match(await rig.settled(db.range({ atRevision, timeout: '20s' }).next()), { value: { value: 'old' } })
 })
+
+void t.test('only a refusal for the size of the answer ends the search', async t => {
+  for (const code of ['TOO_LARGE', 'PERMISSION_DENIED', 'UNAVAILABLE'] as const) {
+    const { rig, db, atRevision, warm } = await cluster('n5')
+    warm.intercept = (frame, link) => {
+      if (frame[4] === read) link.refuse(frame, { code })
+      return frame[4] === read
+    }
+    const outcome = await rig.settled(db.get('key', { atRevision }).catch((error: unknown) => error))
+    t.match(outcome, code === 'TOO_LARGE' ? { code } : { value: 'old' }, code)
+  }
+})
