@@ -1,6 +1,7 @@
 // An operator copies the data directories of a running cluster to other machines, and starts nodes on them.
 import assert from 'node:assert/strict'
 import { t } from 'tap'
+import { askAsNode } from '../../lib/cluster/membership/cluster-access.ts'
 import { welcomeOf } from '../../lib/server/clients/welcome.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { freshSeeds } from '../helpers/seeds.ts'
@@ -35,7 +36,10 @@ async function askForMoves(seed: number): Promise<void> {
   })
   await site.call(nodes[0]!, async db => {
     for (const request of requests)
-      await assert.rejects(db.cluster.move(request, { timeout: 2_000 }), /is still connected at|is the address of/)
+      await assert.rejects(
+        askAsNode(db.internals.session, { op: 'move', ...request }, { timeout: 2_000 }),
+        /is still connected at|is the address of/
+      )
   })
   assert.deepEqual(loggedAddresses(site.cluster.leader!), nodes.map(addressOf))
 

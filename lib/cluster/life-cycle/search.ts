@@ -14,6 +14,7 @@ import type { Net } from '../../network/net.ts'
 import { type ClusterEntry, noSecret } from '../../node/run/node-runtime-parts.ts'
 import type { NamedAddresses } from '../dns/named-addresses.ts'
 import {
+  askAsNode,
   type ClusterAccess,
   type ClusterAccessOptions,
   nodeRequestTimeoutMs,
@@ -142,7 +143,8 @@ export class SearchTasks {
     const client = this.#client
     if (client === null || options.dnsCluster?.hasGivenId !== false) return false
     const terms = { timeout: nodeRequestTimeoutMs, signal: this.#over.signal }
-    const members = await client.cluster.membersForNode(access.prove(client, entry.incarnation), terms).catch(() => [])
+    const sender = access.prove(client, entry.incarnation)
+    const members = await askAsNode(client, { op: 'members', sender }, terms).catch(() => [])
     return members.some(({ id, address }) => id === options.id && address !== options.advertise)
   }
 
