@@ -24,10 +24,41 @@ export async function withLogDatabase<T>(
 
 /** Uncompressed, so that a corrupt value is still returned and its own CRC detects the corruption. */
 export function createDatabase(directory: string, writeBufferSize?: number): LevelDatabase<Uint8Array, Uint8Array> {
-  return new LevelDatabase<Uint8Array, Uint8Array>(directory, {
+  const level = new LevelDatabase<Uint8Array, Uint8Array>(directory, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     compression: false,
     ...(writeBufferSize !== undefined && { writeBufferSize })
   })
+  freeRowsAtClose(level as unknown as IteratorHooks)
+  return level
+}
+
+/* oxlint-disable no-underscore-dangle -- `abstract-level` has chosen these names. */
+/** The methods through which `abstract-level` calls a store. Unlike the public ones, they read past a limit. */
+interface IteratorHooks {
+  _iterator(range: { readonly lt?: unknown; readonly values: boolean }): {
+    _seek(key: unknown): void
+    _nextv(size: number): Promise<unknown>
+    _close(): Promise<void>
+  }
+}
+
+/**
+ * A closed iterator keeps a native copy of its last rows until a major collection. V8 does not know that memory, so a
+ * scrub or a join would collect a copy of the whole log. A read beyond the range replaces the copy with nothing.
+ */
+function freeRowsAtClose(level: IteratorHooks): void {
+  const open = level._iterator.bind(level)
+  level._iterator = range => {
+    const rows = open(range)
+    if (!range.values || range.lt === undefined) return rows
+    const close = rows._close.bind(rows)
+    rows._close = () => {
+      rows._seek(range.lt)
+      // A corrupt row outside the range is no fault of this read.
+      return rows._nextv(1).then(close, close)
+    }
+    return rows
+  }
 }
