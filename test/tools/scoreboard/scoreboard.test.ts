@@ -53,6 +53,7 @@ t.test('a change counts if it is noticeable and beyond the spread of the seeds',
   t.equal(changeOf(incidents(0), from(0, 100), from(0), decision), 'worse', 'a wide spread does not hide a loss')
   t.equal(changeOf(incidents(0), from(14, 1), from(10, 1), decision), 'same', 'within the spread')
   t.equal(changeOf(achieved(0), from(96), from(100), decision), 'same', 'a small share')
+  t.equal(changeOf({ ...achieved(0), tolerance: 0.02 }, from(96), from(100), decision), 'worse', 'a lower tolerance')
   t.equal(changeOf(duration(0), from(1.4), from(1), decision), 'same', 'a negligible amount')
 })
 
