@@ -108,3 +108,15 @@ t.test('a leader that pauses before each reply knows that it has led since the p
     t.equal(node.core.status.quorumContactAt, repliedAt)
   }
 })
+
+t.test('a leader that has kept running counts the rare replies of a thin link immediately', async t => {
+  const node = leader()
+  for (let reply = 0; reply < 3; reply++) {
+    for (let ms = 0; ms < 800; ms += heartbeatMs) {
+      node.now += heartbeatMs
+      node.step({ kind: 'time' })
+    }
+    node.reply(2, 1)
+    t.equal(node.core.status.quorumContactAt, node.now)
+  }
+})
