@@ -7,12 +7,15 @@ import {
   type AppendCommand,
   type CompactCommand,
   commandOp,
+  countOnlyFlag,
   type DeleteCommand,
   type DeleteRangeCommand,
   type Fencing,
   type GetOperation,
   type GrantCommand,
-  keepFlag,
+  keepsLeaseFlag,
+  keepsValueFlag,
+  keysOnlyFlag,
   largeValueBytesMax,
   mayRepeat,
   type NumberCommand,
@@ -21,8 +24,8 @@ import {
   type RangeOperation,
   type RenewCommand,
   type RevokeCommand,
-  rangeFlag,
   relations,
+  reverseFlag,
   type Target,
   type TxnCommand,
   type TxnOperation,
@@ -126,14 +129,14 @@ export function readPut(fields: Fields, txn: TxnBudget | null): PutCommand {
   if (length === 3) return put
   checkLength(fields, 9)
   const ifRevision = readCondition(fields[3])
-  const flags = readFlags(fields[4], inTxn ? wantsPrevious | keepFlag.value | keepFlag.lease : wantsPrevious)
+  const flags = readFlags(fields[4], inTxn ? wantsPrevious | keepsValueFlag | keepsLeaseFlag : wantsPrevious)
   const leaseId = length > 5 ? readLeaseId(fields[5], 0) : 0
   const ttlMs = length > 6 && fields[6] !== 0 ? readTtl(fields[6]) : 0
   const fencing = readFencing(fields[7], fields[8])
   if (leaseId !== 0 && ttlMs !== 0) throw malformedError('a lease and a ttl at once')
   if (inTxn) checkUnconditional(ifRevision, fencing)
-  const keepsValue = (flags & keepFlag.value) !== 0
-  const keepsLease = (flags & keepFlag.lease) !== 0
+  const keepsValue = (flags & keepsValueFlag) !== 0
+  const keepsLease = (flags & keepsLeaseFlag) !== 0
   if (keepsValue && value.length > 0) throw malformedError('a put that keeps the value and has one')
   if (keepsLease && (leaseId !== 0 || ttlMs !== 0)) throw malformedError('a put that keeps the lease and has one')
   const previous = (flags & wantsPrevious) !== 0
@@ -184,9 +187,9 @@ export function readRange(fields: Fields, txn: TxnBudget | null): RangeOperation
     op: 'range',
     ...readKeyRange(fields[1], fields[2]),
     limit: readNumber(fields[3], 'a limit', 0),
-    reverse: (flags & rangeFlag.reverse) !== 0,
-    keysOnly: (flags & rangeFlag.keysOnly) !== 0,
-    countOnly: (flags & rangeFlag.countOnly) !== 0
+    reverse: (flags & reverseFlag) !== 0,
+    keysOnly: (flags & keysOnlyFlag) !== 0,
+    countOnly: (flags & countOnlyFlag) !== 0
   }
 }
 
