@@ -7,6 +7,8 @@ export const indexLabelPattern = /^.* index (\d+) \(/
 
 export const compactedText = (revision: number): string => `has been compacted: nothing below ${revision} can be read`
 export const compactedPattern = /nothing below (\d+) can be read/
+/** NaN if the text does not name the oldest revision that can be read. */
+export const oldestRevisionIn = (text: string): number => Number(compactedPattern.exec(text)?.[1])
 
 /** The refusals of changes to users and roles have these phrases, by which the etcd API finds its own errors. */
 export const authPhrases = {

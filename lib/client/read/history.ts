@@ -1,10 +1,10 @@
 // `history`: the earlier changes of a key, as far as the nodes keep them.
 import { rejectUnknownOptions } from '../../base/arguments.ts'
 import type { Env } from '../../base/env.ts'
-import { hasCode } from '../../base/errors/errors.ts'
 import { type CallOptions, type GetOptions, knownOptions } from '../options.ts'
 import type { Entry, Reading } from '../results.ts'
 import type { Key } from '../values/encoding.ts'
+import { findOldestRevision, throwUnlessCompacted } from '../watch/oldest-revision.ts'
 import type { Watch } from '../watch/watch.ts'
 import type { Change, WatchOptions } from '../watch/watch-options.ts'
 import { whileAvailable } from '../watch/while-available.ts'
@@ -32,18 +32,9 @@ export async function* history<V>(
   // A compaction can pass the changes that come next: then what is kept follows.
   for (let returned = 0; returned < last; ) {
     let first = entry
-    let oldest = revision
-    let compacted = returned
-    // Nodes name the oldest revision that can be read only in the text of an error.
-    for (let at = compacted + 1; compacted + 1 < oldest; at = Math.floor((compacted + oldest) / 2)) {
-      try {
-        first = await store.get(key, { ...options, atRevision: at })
-        oldest = at
-      } catch (error) {
-        throwUnlessCompacted(error)
-        compacted = at
-      }
-    }
+    const oldest = await findOldestRevision(returned, revision, async atRevision => {
+      first = await store.get(key, { ...options, atRevision })
+    })
     if (first !== null && first.modRevision > returned) yield { type: 'put', entry: first }
     returned = oldest
     if (oldest >= last) return
@@ -59,8 +50,4 @@ export async function* history<V>(
       throwUnlessCompacted(error)
     }
   }
-}
-
-function throwUnlessCompacted(error: unknown): void {
-  if (!hasCode(error, 'COMPACTED')) throw error
 }

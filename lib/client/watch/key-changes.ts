@@ -3,6 +3,7 @@ import { StrettoError } from '../../base/errors/errors.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
 import type { Client } from '../client.ts'
 import { encodeText, toBinaryString } from '../values/encoding.ts'
+import { findOldestRevision } from './oldest-revision.ts'
 import { whileAvailable } from './while-available.ts'
 
 export interface ReplayedChange {
@@ -48,31 +49,10 @@ export async function replayChanges(
     } catch (error) {
       if (!isCompacted(error)) throw error
       isWhole = false
-      reached = await oldestRevision(db, anyKey, reached, last)
+      reached = await findOldestRevision(reached, last, atRevision => db.get(anyKey, { atRevision }))
     }
   }
   return isWhole
-}
-
-/** Nodes name the oldest revision that can be read only in the text of an error. It is above `lost`. */
-async function oldestRevision(
-  db: Client<Uint8Array>,
-  key: string | Uint8Array,
-  lost: number,
-  last: number
-): Promise<number> {
-  let [compacted, oldest] = [lost, last]
-  while (compacted + 1 < oldest) {
-    const atRevision = Math.floor((compacted + oldest) / 2)
-    try {
-      await db.get(key, { atRevision })
-      oldest = atRevision
-    } catch (error) {
-      if (!isCompacted(error)) throw error
-      compacted = atRevision
-    }
-  }
-  return oldest
 }
 
 export function isCompacted(error: unknown): error is StrettoError {

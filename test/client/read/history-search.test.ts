@@ -1,5 +1,6 @@
 // A request for history that one node does not have goes to the other voters, before it accepts COMPACTED.
 import { t } from 'tap'
+import { compactedText } from '../../../lib/base/errors/parsed-texts.ts'
 import { clientFrameKind } from '../../../lib/protocol/client.ts'
 import { ClientHarness } from '../../helpers/client/client-harness.ts'
 import type { ModelNode } from '../../helpers/client/model-cluster.ts'
@@ -115,4 +116,21 @@ void t.test('only a refusal for the size of the answer ends the search', async t
     const outcome = await rig.settled(db.get('key', { atRevision }).catch((error: unknown) => error))
     t.match(outcome, code === 'TOO_LARGE' ? { code } : { value: 'old' }, code)
   }
+})
+
+void t.test('the refusals of one tick share their pings', async t => {
+  const { rig, db, atRevision, warm } = await cluster(null)
+  const before = warm.kinds(clientFrameKind.ping).length
+  await rig.settled(Promise.allSettled(Array.from({ length: 50 }, (_, at) => db.get(`${at}`, { atRevision }))))
+  t.ok(warm.kinds(clientFrameKind.ping).length - before < 10)
+})
+
+void t.test('the error names the lowest revision that any node can read', async t => {
+  const { rig, db, atRevision } = await cluster(null)
+  for (const node of rig.cluster.nodes)
+    node.intercept = (frame, link) => {
+      if (frame[4] === read) link.refuse(frame, { code: 'COMPACTED', text: compactedText(node.id === 'n3' ? 7 : 9) })
+      return frame[4] === read
+    }
+  t.match(await rig.rejection(db.get('key', { atRevision })), { message: compactedText(7) })
 })
