@@ -106,7 +106,7 @@ void t.test('a transaction of the largest size is sent, although its longer ttls
 void t.test('touch shortens a lengthened ttl', async t => {
   const sim = await new SimClients(65).awaitBootstrap()
   const { db } = sim.client()
-  await sim.end(db.transact(tx => ['a', 'b'].forEach(key => void tx.put(key, '', { ttl: '5s' }))))
+  await sim.end(db.transact(tx => ['a', 'b'].forEach(key => tx.put(key, '', { ttl: '5s' }))))
   await sim.end(db.touch('b', { ttl: '1s' }))
   await sim.rest(2500)
   t.match(await sim.end(db.get(['a', 'b'])), [{ key: 'a' }, null])
