@@ -11,6 +11,8 @@ const roundMs = 100
 
 /** Also returns how many leases the transaction can grant. Beyond `recordLeasesMax`, puts share the last lease. */
 export function separateTtls(txn: TxnCommand): [txn: TxnCommand, leaseCount: number] {
+  // Most transactions have no ttl, and need no copy.
+  if (ttlsIn([txn]).size === 0) return [txn, 0]
   const [onTrue, trueCount] = separate(txn.onTrue)
   const [onFalse, falseCount] = separate(txn.onFalse)
   return [{ ...txn, onTrue, onFalse }, Math.max(trueCount, falseCount)]
@@ -23,7 +25,7 @@ export function hasTtl(leaseMs: number, wantedMs: number): boolean {
 }
 
 function separate(branch: readonly TxnOperation[]): [branch: readonly TxnOperation[], leaseCount: number] {
-  const taken = ttlsIn(branch, new Set())
+  const taken = ttlsIn(branch)
   const lastChosen = new Map<number, number>()
   const change = (each: TxnOperation): TxnOperation => {
     if (each.op === 'txn') return { ...each, onTrue: each.onTrue.map(change), onFalse: each.onFalse.map(change) }
@@ -38,7 +40,7 @@ function separate(branch: readonly TxnOperation[]): [branch: readonly TxnOperati
   return [branch.map(change), taken.size]
 }
 
-function ttlsIn(operations: readonly TxnOperation[], found: Set<number>): Set<number> {
+function ttlsIn(operations: readonly TxnOperation[], found = new Set<number>()): Set<number> {
   for (const each of operations) {
     if (each.op === 'txn') ttlsIn(each.onFalse, ttlsIn(each.onTrue, found))
     else if (each.op === 'put' && each.ttlMs) found.add(each.ttlMs)
