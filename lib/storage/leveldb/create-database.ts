@@ -35,10 +35,9 @@ export function createDatabase(directory: string, writeBufferSize?: number): Lev
 }
 
 /* oxlint-disable no-underscore-dangle -- `abstract-level` has chosen these names. */
-/** The methods through which `abstract-level` calls a store. Unlike the public ones, they read past a limit. */
+/** The methods through which `abstract-level` calls a store. Unlike the public ones, they read after an abort. */
 interface IteratorHooks {
-  _iterator(range: { readonly lt?: unknown; readonly values: boolean }): {
-    _seek(key: unknown): void
+  _iterator(range: { readonly values: boolean; readonly signal?: AbortSignal }): {
     _nextv(size: number): Promise<unknown>
     _close(): Promise<void>
   }
@@ -46,17 +45,18 @@ interface IteratorHooks {
 
 /**
  * A closed iterator keeps a native copy of its last rows until a major collection. V8 does not know that memory, so a
- * scrub or a join would collect a copy of the whole log. A read beyond the range replaces the copy with nothing.
+ * scrub or a join would collect a copy of the whole log. An aborted read drops that copy, unless the range has ended.
+ * A seek would drop it even then, but it ends the process if the database has no readable row.
  */
 function freeRowsAtClose(level: IteratorHooks): void {
   const open = level._iterator.bind(level)
   level._iterator = range => {
-    const rows = open(range)
-    if (!range.values || range.lt === undefined) return rows
+    if (!range.values) return open(range)
+    const reads = new AbortController()
+    const rows = open({ ...range, signal: reads.signal })
     const close = rows._close.bind(rows)
     rows._close = () => {
-      rows._seek(range.lt)
-      // A corrupt row outside the range is no fault of this read.
+      reads.abort()
       return rows._nextv(1).then(close, close)
     }
     return rows

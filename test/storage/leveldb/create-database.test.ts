@@ -34,3 +34,10 @@ t.test('the database closes with iterators that are unused or still reading', as
   t.equal((await iterators.read).length, 1)
   await t.rejects(iterators.unused.nextv(1), { code: 'LEVEL_ITERATOR_NOT_OPEN' })
 })
+
+t.test('an iterator closes in a database without a readable row', t =>
+  withLogDatabase(t.testdir(), async level => {
+    t.same(await level.iterator(range).all(), [])
+    t.same(await level.iterator({ ...range, reverse: true }).all(), [])
+  })
+)
