@@ -179,7 +179,7 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
     'passwd root --no-password',
     'grant-role eve root'
   ],
-  role: ['list', 'get own', 'add more', 'delete own', 'grant-permission own read b/ --prefix'],
+  role: ['list', 'get root', 'add more', 'delete own', 'grant-permission own read b/ --prefix'],
   token: ['create ci root', 'revoke ci'],
   auth: ['disable'],
   queue: ['list', 'list b/mail', 'dead b/mail', 'retry b/mail 1', 'remove mail 1 --namespace b/'],
@@ -299,7 +299,7 @@ const bodies: Readonly<Record<string, object | null>> = {
   'Auth/UserGrantRole': { user: 'eve', role: 'root' },
   'Auth/UserRevokeRole': { name: 'root', role: 'root' },
   'Auth/RoleAdd': { name: 'more' },
-  'Auth/RoleGet': { role: 'own' },
+  'Auth/RoleGet': { role: 'root' },
   'Auth/RoleList': {},
   'Auth/RoleDelete': { role: 'own' },
   'Auth/RoleGrantPermission': { name: 'own', perm: { permType: 'READ', key, range_end: end } },
