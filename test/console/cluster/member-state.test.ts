@@ -6,7 +6,8 @@ import type { MemberStatus } from '../../../lib/protocol/admin.ts'
 
 const ids = ['n1', 'n2', 'n3']
 const listed = ids.map(id => ({ id, address: `${id}:7001`, role: 'voter', incarnation: id }) as const)
-const healthy = { ready: true, leader: 'n2', space: 'ample', health: { diskStallMs: 0, unfit: null }, members: listed }
+const health = { diskStallMs: 0, stuckMs: 0, unfit: null }
+const healthy = { ready: true, leader: 'n2', space: 'ample', health, members: listed, stuckVoters: [] }
 
 interface Reached {
   /** What the leader answers; absent if the browser does not reach it. */
