@@ -109,7 +109,7 @@ collectionTest(t, 'older duplicates and undecodable records fail only the querie
   const live = by.state.live(skipping)
   const results = [page, (await live.next()).value!, { entries: await range.toArray(), undecodable: range.undecodable }]
   // An open live query would answer the deletion below with a query, which would be counted too.
-  await live.return()
+  await live.return!()
   for (const { entries, undecodable } of results) t.strictSame([keysOf(entries), undecodable], ['a', ['bad']])
   await t.rejects(by.code.page({ limit: 1, cursor: page.cursor }), /does not belong to this index/)
   await t.rejects(by.state.count({ atRevision: early }), { code: 'COMPACTED', message: /complete only from revision/ })
