@@ -60,15 +60,15 @@ interface OracleResponse {
   /** In the form of the client, for a transaction an `OracleResult`. */
   readonly response: unknown
   readonly writes: readonly OracleWrite[]
-  /** The ttl of the lease that the command grants for its keys; 0 for none. */
-  readonly ttlMs: number
+  /** The leases that the command grants for its keys, by their ttls. */
+  readonly granted: ReadonlyMap<number, LeaseId>
 }
 
-/** Executes an operation, or a transaction with all of its operations. `newLeaseId`: of a lease that it grants. */
-export function execute(operation: TxnOperation, before: OracleState, newLeaseId: LeaseId): OracleResponse {
-  const staged = new StagedState(before, newLeaseId)
+/** Executes an operation, or a transaction with all of its operations. `freeIds`: of the leases that it grants. */
+export function execute(operation: TxnOperation, before: OracleState, freeIds: Iterator<LeaseId>): OracleResponse {
+  const staged = new StagedState(before, freeIds)
   const response = operation.op === 'txn' ? staged.run(choose(operation, before)) : staged.respond(operation)
-  return { response, writes: [...staged.writes.values()], ttlMs: staged.ttlMs }
+  return { response, writes: [...staged.writes.values()], granted: staged.granted }
 }
 
 /** A transaction after its comparisons, with its nested transactions. */
@@ -131,16 +131,16 @@ function isWithin(key: string, { from, to }: WrittenRange): boolean {
 /** The state with the changes that the operations have made so far. */
 class StagedState {
   readonly writes = new Map<string, OracleWrite>()
-  ttlMs = 0
+  readonly granted = new Map<number, LeaseId>()
   readonly #before: OracleState
-  readonly #newLeaseId: LeaseId
+  readonly #freeIds: Iterator<LeaseId>
   /** The changed keys and ranges, and whether these were deletions with `mayRepeat`. */
   readonly #markedKeys = new Map<string, boolean>()
   readonly #markedRanges: WrittenRange[] = []
 
-  constructor(before: OracleState, newLeaseId: LeaseId) {
+  constructor(before: OracleState, freeIds: Iterator<LeaseId>) {
     this.#before = before
-    this.#newLeaseId = newLeaseId
+    this.#freeIds = freeIds
   }
 
   run({ succeeded, steps }: ResolvedTransaction): OracleResult {
@@ -200,9 +200,8 @@ class StagedState {
     const key = latinTextOf(step.key)
     if ((keepsValue || keepsLease) && entry === null) throw new OracleRefusal('CONDITION_FAILED')
     if (leaseId !== 0 && !this.#before.hasLease(leaseId)) throw new OracleRefusal('LEASE_NOT_FOUND')
-    if (ttlMs !== 0 && this.ttlMs !== 0 && ttlMs !== this.ttlMs) notModelled('several ttls in a transaction')
-    if (ttlMs !== 0) this.ttlMs = ttlMs
-    const lease = keepsLease ? this.#before.leaseOf(key) : ttlMs === 0 ? leaseId : this.#newLeaseId
+    if (ttlMs !== 0 && !this.granted.has(ttlMs)) this.granted.set(ttlMs, this.#freeIds.next().value)
+    const lease = keepsLease ? this.#before.leaseOf(key) : (this.granted.get(ttlMs) ?? leaseId)
     this.#write(key, keepsValue ? entry!.value : latinTextOf(step.value), lease)
   }
 

@@ -45,7 +45,6 @@ export async function changeRole({ auth }: Client, random: Random): Promise<void
 export async function undoRecentWrites(context: RunContext, db: Client<Uint8Array>, random: Random): Promise<void> {
   const { store, cluster } = context
   const after = Math.max(1, store.revision - random.below(15))
-  // The model knows one ttl in a transaction, so restored keys get that of the receipt.
   const terms = { from: 't/', to: 't0', after, ttlMs: 1_000, isPreview: false, now: () => cluster.world.now }
   const { report } = await undoWrites(db, terms)
   context.count('undone transaction', report.undone)
