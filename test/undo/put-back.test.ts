@@ -34,7 +34,7 @@ async function start() {
 
 t.test('each key has its outcome, and a preview writes nothing', async t => {
   const { sim, db, commit, putBack, values } = await start()
-  await sim.end(db.namespace('k/').lock('lock'))
+  await sim.end(sim.client().db.namespace('k/').lock('lock'))
   const lease = await sim.end(db.leases.grant({ ttl: '1h' }))
   await commit(op.put('k/a', 'a', { lease }), op.put('k/b', 'b', { ttl: '1h' }), op.put('outside', ''))
   const good = await commit(...['c', 'd', 'e'].map(id => op.put(`k/${id}`, id)))

@@ -38,7 +38,6 @@ t.test('a transaction that a quota refuses is kept, unless older ones free the r
 t.test('a unique index keeps a transaction with all its keys, but not for a value on the way', async t => {
   const { sim, db, undo, commit, values } = await startUndoTest()
   const seat = (id: string, number: number) => op.put(`k/${id}`, `{"seat":${number}}`)
-  await sim.end(db.cluster.activateVersion(5))
   await sim.end(declareIndex(db, 'k/', ['seat'], { unique: true }))
   const after = await commit(seat('a', 1), seat('b', 2))
   for (const step of [seat('a', 3), seat('b', 4), seat('b', 5)]) await commit(step, op.add('moves'))
@@ -53,7 +52,6 @@ t.test('a unique index keeps a transaction with all its keys, but not for a valu
 t.test('a wrong job does not return with a removal that an index has refused at first', async t => {
   const { sim, db, undo, commit, revision, values } = await startUndoTest()
   const queue = createQueue<string>(db, 'mail')
-  await sim.end(db.cluster.activateVersion(5))
   await sim.end(declareIndex(db, 'k/', ['seat'], { unique: true }))
   const after = await commit(op.put('k/a', '{"seat":1}'))
   await commit(op.put('k/a', '{"seat":2}'))

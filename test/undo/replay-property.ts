@@ -42,7 +42,6 @@ class ReplayTrial {
   }
 
   async run(): Promise<void> {
-    await this.#sim.end(this.#db.cluster.activateVersion(5))
     await this.#sim.end(declareIndex(this.#db, 'bookings/', ['seat'], { unique: true }))
     await this.#sim.end(this.#db.increment(totalKey, 0))
     const origin = await this.#write(5)

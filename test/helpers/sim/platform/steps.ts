@@ -94,6 +94,8 @@ export interface PlatformCase {
   readonly isEmbedded?: boolean
   /** That program also has a worker and, if it starts after the first step, a unique index (`shop.ts`). */
   readonly hasShop?: boolean
+  /** Higher machine versions rise only on demand, as a new one does in its first release. */
+  readonly automaticVersionMax?: number
   /** The instances are those of `startStore`, and stand by beyond this many members. Absent: all of them join. */
   readonly membersMax?: number
   /** `--cluster` lists the first instances, and a new instance takes a listed address if one is free. */
