@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
+import type { Result } from '../../bench/runner/result.ts'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { freeBasePort } from '../helpers/cluster/free-base-port.ts'
 import { type CliResult, runCli } from '../helpers/cluster/run-cli.ts'
@@ -124,13 +125,6 @@ t.test('a cluster restarts a killed node, and keeps its data after a restart', a
   t.equal(await cluster.stop(), 0)
 })
 
-interface Run {
-  readonly workload: string
-  readonly inFlight: number
-  readonly connections: number
-  readonly opsPerSecond: number
-}
-
 t.test('the demo and the benchmark run to the end', async t => {
   const demo = await runCli(['demo'])
   t.equal(demo.code, 0, demo.err)
@@ -144,12 +138,21 @@ t.test('the demo and the benchmark run to the end', async t => {
   const short = ['--duration', '500ms', '--keys', '1000']
   const bench = await runCli(['bench', '--json', ...wishes, ...short, '--html', html])
   t.equal(bench.code, 0, bench.err)
-  const report = jsonOf(bench) as { runs: Run[]; ceiling: { runs: Run[] } }
-  const shown = ({ workload, inFlight, connections }: Run): string => `${workload} ${inFlight} ${connections}`
-  const all = ['put', 'get', 'range100'].flatMap(name => [`${name} 1 1`, `${name} 64 1`])
-  t.strictSame(report.runs.map(shown), all)
-  t.strictSame(report.ceiling.runs.map(shown), ['put 64 1', 'get 64 1'])
-  for (const { opsPerSecond } of [...report.runs, ...report.ceiling.runs]) t.ok(opsPerSecond > 0)
+  const { machine, results } = jsonOf(bench) as { machine: object; results: Result[] }
+  t.match(machine, { cpus: Number, node: process.version, platform: String, fsyncMs: Number })
+  const shown = ({ workload, parameters: { inFlight, connections }, comparisons }: Result): string =>
+    [workload, inFlight, connections, ...comparisons.map(({ against }) => against)].join(' ')
+  const compared = ['put', 'get'].flatMap(name => [`${name} 1 1 floor`, `${name} 64 1 ceiling`])
+  t.strictSame(results.map(shown), [...compared, 'range100 1 1', 'range100 64 1'])
+  for (const { systems, comparisons } of results) {
+    t.match(systems, [{ name: 'stretto' }, ...comparisons.map(({ against }) => ({ name: against }))])
+    for (const { errors, figures } of systems) {
+      t.equal(errors, 0)
+      t.ok(figures['opsPerSecond']!.median > 0)
+      for (const name of ['p50Ms', 'p99Ms', 'p999Ms', 'serverCpuUsPerOp', 'clientCpuUsPerOp'])
+        t.type(figures[name]?.median, 'number', name)
+    }
+  }
   t.match(readFileSync(html, 'utf8'), /<title>stretto benchmark/)
   const wrong = {
     '--rate 0': ['--rate', '0'],
@@ -157,21 +160,4 @@ t.test('the demo and the benchmark run to the end', async t => {
     unknown: ['--workloads', 'push']
   }
   for (const [name, args] of Object.entries(wrong)) t.equal((await runCommand(['bench', ...args])).code, 2, name)
-  const times = { p50Ms: Number, p99Ms: Number, p999Ms: Number, serverCpuUsPerOp: Number, clientCpuUsPerOp: Number }
-  t.match(report, {
-    machine: { cpus: Number, node: process.version, platform: String, fsyncMs: Number },
-    runs: report.runs.map(() => ({ system: 'stretto', errors: 0, ...times })),
-    ratios: [],
-    floor: {
-      put: { floorMs: Number, ownMs: Number, times: Number, floorCpuUs: Number, ownCpuUs: Number },
-      get: { times: Number }
-    },
-    ceiling: {
-      inFlight: 64,
-      puts: Number,
-      gets: Number,
-      share: { puts: Number, gets: Number },
-      runs: report.ceiling.runs.map(() => ({ system: 'ceiling', errors: 0, ...times }))
-    }
-  })
 })
