@@ -185,7 +185,8 @@ t.test('nodes that get malformed traffic keep serving a client, and stay equal',
   t.strictSame(await load.audit(db), { lost: 0, miscounted: [] })
   const { revision } = await db.put('last', 'written')
   const contents = cluster.ids.map(async id => {
-    const one = cluster.clientOf(id)
+    // A spoilt value need not be text.
+    const one = cluster.clientOf(id).sub('', 'bytes')
     const entries = []
     for await (const entry of one.range({ consistency: 'stale', minRevision: revision })) entries.push(entry)
     return entries
