@@ -113,6 +113,25 @@ t.test('the oracle and the machine agree on all changes of users, and on who may
     t.ok(outcomes.includes(rare), rare)
 })
 
+t.test('the oracle and the machine choose the same leases for several ttls, also beside a chosen id', async t => {
+  const harness = await new Harness(join(t.testdir({}), 'state')).open()
+  const [store, records] = [new OracleStore(), new Records()]
+  const expiring = (...keys: string[]): Command => {
+    const onTrue = keys.map((key, at) => ({ ...put(key, ''), ttlMs: 1_000 + at }))
+    return { op: 'txn', compares: [], onTrue, onFalse: [] }
+  }
+  const chosen: Command = { op: 'grant', leaseId: 2 * commandCountMax, ttlMs: 9_000 }
+  for (const commands of [[chosen], [expiring('a', 'b'), expiring('c', 'd', 'e')]]) {
+    const batch = records.commands(commands)
+    store.execute(batch, (await harness.apply(batch))[0]!, kvVersionMax)
+  }
+  for (const key of 'abcde') {
+    const [, entry] = (await harness.ask({ op: 'get', key: bytes(key), atRevision: 0 })) as [number, unknown[]]
+    t.equal(store.leases.leaseOf(key), entry[5], key)
+  }
+  await harness.close()
+})
+
 t.test('a refusal needs a reason that the oracle knows', async t => {
   const refuse = (command: Command, code: ErrorCode, hasFaultyDisk = false): void => {
     const each = [{ status: numberOfCode(code), revision: 1, answer: null }]
