@@ -146,6 +146,7 @@ t.test('the demo and the benchmark run to the end', async t => {
   t.strictSame(results.map(shown), [...compared, 'range100 1 1', 'range100 64 1'])
   for (const { systems, comparisons } of results) {
     t.match(systems, [{ name: 'stretto' }, ...comparisons.map(({ against }) => ({ name: against }))])
+    for (const { ratio } of comparisons) t.ok(ratio!.median > 0)
     for (const { errors, figures } of systems) {
       t.equal(errors, 0)
       t.ok(figures['opsPerSecond']!.median > 0)
