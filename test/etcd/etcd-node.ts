@@ -6,6 +6,7 @@ import type { Test } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { type EmbeddedStore, startStore } from '../../lib/embedded/embed.ts'
 import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
+import { silentLog } from '../../lib/node/run/log.ts'
 
 export interface EtcdNode {
   readonly store: EmbeddedStore
@@ -14,7 +15,7 @@ export interface EtcdNode {
 
 export async function startEtcdNode(t: Pick<Test, 'teardown'>): Promise<EtcdNode> {
   const directory = mkdtempSync(join(tmpdir(), 'stretto-etcd-'))
-  const options = { id: 'n1', listen: '127.0.0.1:0', ballast: '0', etcdApi: true } as const
+  const options = { id: 'n1', listen: '127.0.0.1:0', ballast: '0', etcdApi: true, log: silentLog } as const
   const store = await startStore({ ...options, dataDir: join(directory, 'n1') })
   const client = new GrpcClient(`http://${store.address}`)
   t.teardown(async () => {

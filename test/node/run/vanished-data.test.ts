@@ -6,6 +6,7 @@ import { type Test, t } from 'tap'
 import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import type { EmbeddedStore } from '../../../lib/embedded/embed.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
+import { silentLog } from '../../../lib/node/run/log.ts'
 import { checkFilesPresent } from '../../../lib/node/run/present-files.ts'
 import { directoryOf } from '../../helpers/cluster/data-directories.ts'
 import { ask } from '../../helpers/cluster/real-cluster.ts'
@@ -19,7 +20,8 @@ interface Started {
 
 async function startIn(t: Test, dataDir: string): Promise<Started> {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
-  const store = await startStore({ id: 'n1', dataDir, cluster: { n1: address }, ballast: '0', timeout: '2s' })
+  const options = { id: 'n1', dataDir, cluster: { n1: address }, ballast: '0', timeout: '2s' }
+  const store = await startStore({ ...options, log: silentLog })
   t.teardown(() => store.stop())
   const ended = new Promise<Error>(resolve => store.on('ended', resolve))
   return { store, dataDir, address, ended }
