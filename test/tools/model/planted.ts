@@ -1,4 +1,4 @@
-// Errors that can be planted in the model, to see that its random behaviours find them.
+// Errors that can be planted in the model, to see that its checks find them.
 
 export const plantedErrors = {
   'votes-twice': 'A node votes for two candidates of a term.',
