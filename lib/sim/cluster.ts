@@ -39,6 +39,8 @@ export interface SimClusterOptions {
   readonly steps?: CoreStepReporter | null
 }
 
+/** The date at which a run begins: the first moment of 2030, as in `testMachine`. */
+export const firstDate = 1_893_456_000_000
 const firstPort = 7000
 const secret = new TextEncoder().encode('a secret of simulated peers')
 
@@ -89,6 +91,11 @@ export class SimCluster {
     this.nodes.push(node)
     this.#byName.set(node.host, node)
     return node
+  }
+
+  /** Gives the nodes a date. It advances without a leader too, so timers fall due during an outage. */
+  startWallClocks(): void {
+    for (const node of this.nodes) node.setWallClock(() => firstDate + this.world.now)
   }
 
   /** Forgets a node that is gone for good, with its disk. */

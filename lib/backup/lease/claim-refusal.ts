@@ -2,12 +2,13 @@
 
 import { type MachineMark, machineMismatch } from '../../base/machine-mark.ts'
 import { kvVersionMax } from '../../protocol/kv/commands.ts'
+import { withoutSwitch } from '../../state/switch.ts'
 import { type BackupHead, type Generation, neededVersion } from '../objects/lineage.ts'
 import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 
 /** The options of a node that wants to take a backup over. */
 export interface Claimant extends PeerSecrets, MachineMark {
-  /** The highest version of an application's own state machine. Absent for the key-value store. */
+  /** The highest version of an application's own state machine, as a head would name it. Absent for the key-value store. */
   readonly machineVersionMax?: number
   /** The id of an owner whose backup the node may take over without its peer secret. */
   readonly replaceCluster?: string | null
@@ -23,6 +24,12 @@ export function claimRefusal(
   const refusal = machineRefusal(url, owner, head, claimant) ?? secretRefusal(url, owner, head, claimant)
   if (refusal !== null) return refusal
   const [needed, supported] = [neededVersion(owner, head), claimant.machineVersionMax ?? kvVersionMax]
+  // The application's version and the switch rise independently, so the node must support each of them.
+  const own = [withoutSwitch(needed), withoutSwitch(supported)] as const
+  return versionRefusal(url, ...own) ?? versionRefusal(url, needed, supported)
+}
+
+function versionRefusal(url: string, needed: number, supported: number): string | null {
   if (needed <= supported) return null
   const advice = 'deploy the newer code again, or restore a moment before it was deployed'
   return `${url} needs machine version ${needed}, but this node supports only up to ${supported}: ${advice}`
