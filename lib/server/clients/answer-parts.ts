@@ -6,7 +6,7 @@ import { beginFrame, clientFrameKind, queryHeaderBytes } from '../../protocol/cl
 import { arrayAt, skipValues } from '../../protocol/msgpack.ts'
 import { token } from '../../protocol/msgpack-tokens.ts'
 
-const partBytes = 262_144
+export const partBytes = 262_144
 
 /** Each part is the whole answer with `false` for the results of the other parts. The caller gives up `frame`. */
 export function answerParts(frame: Uint8Array): Uint8Array[] {

@@ -161,9 +161,11 @@ export class ConnectionObserver {
     this.#observers?.audit.request({ caller, address: this.#identity.address }, request, error)
   }
 
-  begin(frame: Uint8Array, number: number, arrivedAt: number): ClientRequest {
+  /** @param count - The number of queries, if the frame is a list. */
+  begin(frame: Uint8Array, number: number, arrivedAt: number, count?: number): ClientRequest {
     const machine = this.#observers?.machine()
-    const request = readRequest(frame, number, arrivedAt, machine?.describeRequest, machine?.calls)
+    const described = readRequest(frame, number, arrivedAt, machine?.describeRequest, machine?.calls)
+    const request = count === undefined ? described : { ...described, count }
     this.#observers?.hotKeys.record(this.#identity, request)
     return request
   }
