@@ -27,6 +27,9 @@ const oneRun = (options: string): PublishedTable => ({ runs: [{ options }] })
 const valuesOf = (size: string, keys: number): string =>
   `put,get --value-size ${size} --keys ${keys} --in-flight 16 --connections 1 --peer etcd ${sixRounds}`
 const getsOf = (keys: number): string => `get --keys ${keys} --in-flight 256 --connections 1 ${sixRounds}`
+/** With turns of 1 s, the twelve rows take about five minutes. */
+const machineCallsOf = (size: string): string =>
+  `command,query --value-size ${size} --keys 1000 --duration 1s --peer hashicorp ${sixRounds}`
 const rushOf = (options: string): PublishedTable => ({
   ...oneRun(`rush ${options} --rounds 4`),
   omitted: /offered (50|300) %|(update|reads), offered 100 %/
@@ -66,6 +69,12 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
   contention: oneRun(`contention --calls record,order,count --peer postgres ${sixRounds}`),
   rush: rushOf('--calls update,transact --peer postgres'),
   'rush-reads': rushOf('--calls reads,order'),
+  machine: {
+    runs: [
+      { options: machineCallsOf('50B'), label: '50 bytes' },
+      { options: machineCallsOf('10KiB'), label: '10 KiB' }
+    ]
+  },
   transfer: {
     ...oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
     omitted: /^1 branch, 1 caller/

@@ -2,7 +2,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { assert } from '../../lib/base/assert.ts'
 import { errorText } from '../../lib/base/errors/usage-error.ts'
-import { killAll } from './processes.ts'
+import { hasEnded, killAll } from './processes.ts'
 
 export type Methods<Target> = Record<keyof Target, (...args: never[]) => unknown>
 type Reply = { readonly result?: unknown } | { readonly error: string }
@@ -22,6 +22,10 @@ export class RemoteObject<Target extends Methods<Target>> {
 
   get pid(): number {
     return this.#child.pid!
+  }
+
+  get hasEnded(): boolean {
+    return hasEnded(this.#child)
   }
 
   /** Asks the process to end, and waits for that. */

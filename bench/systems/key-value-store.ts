@@ -27,21 +27,21 @@ const logFillBytesInFlight = 4_194_304
 export class KeyValueStore implements System {
   readonly description: string
   readonly #load: Load
-  readonly #servers: Servers | null
+  readonly #servers: Servers | Pick<Servers, 'pids'> | null
   /** How long each operation has been warmed up. */
   readonly #warmUpMs = new Map<string, number>()
   /** Null once the last warm-up has been renewed. */
   #warmedAt: number | null = null
   #turns = 0
 
-  constructor(description: string, load: Load, servers: Servers | null) {
+  constructor(description: string, load: Load, servers: Servers | Pick<Servers, 'pids'> | null) {
     this.description = description
     this.#load = load
     this.#servers = servers
   }
 
   get servers(): Servers {
-    assert(this.#servers !== null, 'the benchmark has started the servers')
+    assert(this.#servers !== null && 'kill' in this.#servers, 'the benchmark controls the servers')
     return this.#servers
   }
 

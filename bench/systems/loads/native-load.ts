@@ -10,6 +10,8 @@ import { fasterRoute, type Route, routeEndpoints } from './routes.ts'
 const nativeNames: Readonly<Record<string, readonly [workload: string, fill: string]>> = {
   put: ['write', 'load'],
   get: ['read', 'load'],
+  command: ['write', 'load'],
+  query: ['read', 'load'],
   mixed: ['mixed', 'load'],
   range100: ['scan100', 'loadscan'],
   range1000: ['scan1000', 'loadscan'],
@@ -27,6 +29,8 @@ const failoverRetryMs = 100
 const hopsPerPut = 6
 /** The version of the generators in Go since which they draw the keys of YCSB as ours does. */
 const ycsbVersionMin = 2
+/** The version of the programs in Go since which the server on hashicorp/raft batches the writes of one connection. */
+const commandVersionMin = 3
 /** An open loop has this many callers at its disposal. */
 const openLoopCallers = 2_000
 
@@ -78,7 +82,8 @@ async function runJob(cluster: PeerCluster, job: LoadJob, route: Route, onBegin?
   const printed = v.parse(Printed, await cluster.runLoad(options, onBegin))
   // The earliest generators print no percentiles, and ignore a rate unless they watch.
   const ignoresRate = 'perSecond' in pace && watchers === undefined && printed.percentiles === undefined
-  if (ignoresRate || (operation.startsWith('ycsb') && printed.version < ycsbVersionMin))
+  const versionMin = operation === 'command' ? commandVersionMin : operation.startsWith('ycsb') ? ycsbVersionMin : 1
+  if (ignoresRate || printed.version < versionMin)
     throw new Error('its load generator is from an earlier release: run bench/peers/setup.sh again')
   const sample = sampleOf(printed, job)
   return { ...sample, figures: { ...sample.figures, endpoints: endpoints.length } }

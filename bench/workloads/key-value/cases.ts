@@ -88,8 +88,12 @@ export function shapesOf(
 }
 
 /** A caller uses one connection. If the user asks for more, the row has one for each caller, and its title says so. */
-function usableShapesOf(settings: WorkloadSettings, usualCallers: readonly number[]): LoadShape[] {
-  const shapes = shapesOf(settings, usualCallers, [1, 16]).flatMap(shape => {
+export function usableShapesOf(
+  settings: WorkloadSettings,
+  usualCallers: readonly number[],
+  usualConnections = [1, 16]
+): LoadShape[] {
+  const shapes = shapesOf(settings, usualCallers, usualConnections).flatMap(shape => {
     const { pace, connections } = shape
     if ('perSecond' in pace || pace.inFlight >= connections) return shape
     return settings.connections === undefined ? [] : { ...shape, connections: pace.inFlight }

@@ -88,8 +88,10 @@ func serve(link *frame.Link, node *raft.Raft, state *store) {
 	link.Receive(func(number uint64, kind byte, rest []byte) {
 		switch kind {
 		case frame.Put:
-			applied := node.Apply(rest, timeout)
-			go answer(link, number, applied, func() { link.Send(number, frame.Done) })
+			// Apply blocks until the leader takes the write, and the leader batches only the writes that are blocked there.
+			go func() {
+				answer(link, number, node.Apply(rest, timeout), func() { link.Send(number, frame.Done) })
+			}()
 		case frame.Get:
 			verified := node.VerifyLeader()
 			go answer(link, number, verified, func() {
