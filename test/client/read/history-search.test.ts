@@ -53,6 +53,27 @@ void t.test('silent voters delay a call only once, and hide no other voter', asy
   }
 })
 
+void t.test('a voter that is off hardly delays later calls, and the first call after its return finds it', async t => {
+  for (const pauseMs of [1_000, 15_000, 3_600_000]) {
+    const { rig, db, atRevision, msUntilRefused } = await cluster(null)
+    const keeper = rig.cluster.nodes.find(({ links }) => links.size === 0)!
+    const pause = (ms: number) => rig.settled(new Promise<void>(resolve => rig.parts.env.after(ms, resolve)))
+    keeper.intercept = () => false
+    keeper.mute = true
+    await msUntilRefused(db.get('key', { atRevision }))
+    for (let call = 0; call < 5; call++) {
+      await pause(Math.min(pauseMs, 15_000))
+      const ms = await msUntilRefused(db.get('key', { atRevision }))
+      t.ok(ms <= 250, `${ms} ms`)
+    }
+    keeper.mute = false
+    // The last dial fails first.
+    await pause(5_000)
+    for (let ms = 0; ms < pauseMs; ms += 10_000) await pause(Math.min(pauseMs, 10_000))
+    t.match(await rig.settled(db.get('key', { atRevision })), { value: 'old' })
+  }
+})
+
 void t.test('a call with a short timeout is refused in time', async t => {
   const { db, atRevision, warm, msUntilRefused } = await cluster(null)
   warm.mute = true
