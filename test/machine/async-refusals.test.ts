@@ -133,3 +133,26 @@ t.test('the process outlives the refusal, and still ends at any other unhandled 
   t.has(run(later), { status: 0, stdout: 'rule-failed\nrule-failed\n0\n' })
   t.match(run("call(2); Promise.reject(new Error('of the application'))"), { status: 1, stderr: /of the application/ })
 })
+
+t.test('the process outlives an async refusal whose run then fails for another reason', async t => {
+  const program = `
+    import { defineMachine } from '${new URL('../../lib/machine/machine.ts', import.meta.url).href}'
+    import { ManualLeader } from '${new URL('../helpers/machine/manual-leader.ts', import.meta.url).href}'
+    const check = async refuse => refuse('NO')
+    const functions = {
+      refuses: ({ refuse }) => (check(refuse), refuse('SECOND')),
+      fails: ({ refuse }) => (check(refuse), null.field),
+      promises: ({ refuse }) => check(refuse),
+      cleansUp({ refuse }) { try { refuse('FIRST') } finally { check(refuse) } }
+    }
+    for (const [kind, method] of [['commands', 'call'], ['queries', 'query']])
+      for (const name of Object.keys(functions)) {
+        const leader = new ManualLeader(defineMachine({ state: {}, commands: {}, [kind]: functions }))
+        try { leader[method](name) } catch (error) { console.log(error.reason ?? error.code) }
+        await new Promise(setImmediate)
+      }`
+  t.has(spawnSync(process.execPath, ['--import=tsx', '--input-type=module', '-e', program], { encoding: 'utf8' }), {
+    status: 0,
+    stdout: 'SECOND\nrule-failed\nrule-failed\nFIRST\n'.repeat(2)
+  })
+})
