@@ -111,6 +111,10 @@ export class StatusView implements Status {
     return this.#state.leaderState?.progress.get(peer)?.lastContactAt ?? Number.NEGATIVE_INFINITY
   }
 
+  hasReplied(peer: MemberKey): boolean {
+    return this.lastContactAt(peer) > (this.#state.leaderState?.since ?? Number.POSITIVE_INFINITY)
+  }
+
   memberHealth(now: number): MemberHealth {
     return memberHealth(this.#state, now)
   }
