@@ -220,6 +220,23 @@ t.test('the console outlives the node of its page, and calls no node alive if no
   )
 })
 
+t.test('a dead node stays unreachable through a change of leader', options, async t => {
+  const cluster = await RealCluster.start(t)
+  const [dead, next] = (await cluster.followers()) as [string, string]
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address(next)}/`)
+  await page.shows('Survives 1 failure')
+  await cluster.node(dead).kill()
+  await page.shows('unreachable')
+  await page.evaluate(`
+    wasGreen = false
+    new MutationObserver(() => (wasGreen ||= document.querySelector('.summary.good') !== null))
+      .observe(document.body, { subtree: true, attributes: true, childList: true })`)
+  await page.click('Make leader')
+  await page.shows(`Leader\n${next}`)
+  t.equal(await page.evaluate('wasGreen'), false)
+  t.match(await page.text(), /survives no further failure/)
+})
+
 t.test('the console warns of an open node, and asks for a login at a closed one', options, async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   await cluster.client().auth.addUser('ada', 'a long password')

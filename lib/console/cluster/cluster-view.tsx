@@ -67,14 +67,16 @@ function UnknownState({ error }: { readonly error: string }) {
 }
 
 function Summary({ cluster }: { readonly cluster: ClusterState }) {
-  const { leader, redundancy, backup } = cluster
+  const { leader, redundancy, tolerates, backup } = cluster
   const { level, text } = resilienceOf(cluster)
   const open = cluster.members.filter(({ status }) => status?.openToNetwork === true).map(({ member }) => member.id)
   return (
     <section class={`card summary ${level}`} role="status">
       <strong>{text}</strong>
       <span class="quiet">
-        {redundancy ?? `Your browser cannot reach the leader: the console of ${leader} shows all members`}
+        {leader === null && tolerates! >= 0
+          ? 'A majority of the voters answers your browser'
+          : (redundancy ?? `Your browser cannot reach the leader: the console of ${leader} shows all members`)}
       </span>
       {backup !== null && <span class="quiet">Backup: {backup}</span>}
       {open.length > 0 && (

@@ -3,6 +3,7 @@
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
 import type { Client } from '../../client/client.ts'
+import { isStalled } from '../../node/health/replication-progress.ts'
 import {
   backupText,
   differenceText,
@@ -59,17 +60,19 @@ export interface ClusterState {
 
 /** What the cluster survives, in a few words. Only a cluster that survives a failure is `good`. */
 export function resilienceOf({
+  leader,
   tolerates,
   voters,
   differing = [],
   criticalZones = []
-}: Pick<ClusterState, 'tolerates' | 'voters'> & Partial<Pick<ClusterState, 'differing' | 'criticalZones'>>): {
+}: Pick<ClusterState, 'tolerates' | 'voters'> & Partial<ClusterState>): {
   readonly level: MemberState['level']
   readonly text: string
 } {
   if (differing.length > 0) return { level: 'bad', text: `Not consistent: ${differenceText(differing)}` }
   if (tolerates === null) return { level: 'quiet', text: 'Available, but not all voters are visible from here' }
   if (tolerates < 0) return { level: 'bad', text: 'No majority: writes and linearizable reads wait' }
+  if (leader === null) return { level: 'bad', text: 'No leader: writes and linearizable reads wait' }
   const survives = `Survives ${tolerates} ${tolerates === 1 ? 'failure' : 'failures'}`
   if (tolerates > 0 && criticalZones.length > 0)
     return { level: 'warn', text: `${survives}, but not the loss of zone ${criticalZones.join(' or ')}` }
@@ -81,40 +84,47 @@ export function resilienceOf({
 const silentMsMax = 3_000
 /** A member that lags by fewer log entries counts as caught up. */
 const lackMax = 1_000
+const stalledText = 'behind without progress'
 
 export async function loadCluster(session: MemberSource): Promise<ClusterState> {
   const known = await session.db.cluster.members({ timeout: '2s' }).catch(() => null)
   // Only now: if the request failed for want of a majority, this node knows no leader any more.
   const own = await session.anyMember.status()
-  // This node follows a leader that the browser does not reach.
-  const isLeaderHidden = known === null && own.leader !== null
-  const members = await Promise.all(
-    (known ?? membersWithoutLeader(own)).map(async member => {
-      const status =
-        member.id === own.id ? own : await session.fetch<NodeStatus>('/status', member.address).catch(() => null)
-      return stateOf(member, status, isLeaderHidden)
-    })
+  const all = known ?? membersWithoutLeader(own)
+  const statuses = await Promise.all(
+    all.map(async ({ id, address }) =>
+      id === own.id ? own : await session.fetch<NodeStatus>('/status', address).catch(() => null)
+    )
   )
+  const ofLeader = statuses[all.findIndex(member => member.leader)] ?? null
+  // The node of the page may be cut off from a leader that works.
+  const { leader, term, revision, jointVoters } = ofLeader ?? own
+  // This node follows a leader that the browser does not reach.
+  const isLeaderHidden = known === null && leader !== null
+  // The leader can fail after it has listed the members, and its contacts then prove nothing.
+  const outdated = leader === null && { leader: false, silentMs: null }
+  const members = all.map((member, at) => stateOf({ ...member, ...outdated }, statuses[at]!, ofLeader, isLeaderHidden))
   const voters = members.filter(({ member }) => member.role === 'voter')
   const gone = voters.filter(({ isReachable }) => isReachable === false).map(({ member }) => member)
   const stuckVoters = voters.flatMap(({ member: { id }, stuckMs }) => (stuckMs > 0 ? { id, stuckMs } : []))
   const listed = voters.map(({ member }) => member)
+  const stalled = voters.filter(({ text }) => text === stalledText).map(({ member }) => member)
   // The leader also knows why the backup is late.
-  const backup = members.find(({ member }) => member.leader)?.status?.backup ?? own.backup
+  const backup = ofLeader?.backup ?? own.backup
   const isComplete = voters.every(({ isReachable }) => isReachable !== null)
   return {
     members,
     joinAddress: members.find(({ member, level }) => member.leader || level === 'good')?.member.address ?? 'HOST:PORT',
-    leader: own.leader,
-    term: own.term,
-    revision: own.revision,
+    leader,
+    term,
+    revision,
     version: own.version,
     voters: voters.length,
     differing: own.differing,
     criticalZones: own.criticalZones ?? [],
     backup: backup == null ? null : backupText(backup),
-    redundancy: isComplete ? redundancyText(listed, gone, { ...own, stuckVoters }) : null,
-    tolerates: isComplete ? survivableFailures(listed, [...gone, ...stuckVoters]) : null
+    redundancy: isComplete ? redundancyText(listed, gone, { ...own, jointVoters, stuckVoters }, stalled) : null,
+    tolerates: isComplete ? survivableFailures(listed, [...gone, ...stuckVoters, ...stalled], jointVoters) : null
   }
 }
 
@@ -127,21 +137,30 @@ function membersWithoutLeader({ members, id, leader, stuckVoters }: NodeStatus):
   })
 }
 
-function stateOf(member: MemberStatus, status: NodeStatus | null, isLeaderHidden: boolean): MemberState {
-  const { leader, role, silentMs, lacks } = member
+/** A member that has lost its link to the leader helps no write to commit, even if the browser reaches it. */
+function stateOf(
+  member: MemberStatus,
+  status: NodeStatus | null,
+  ofLeader: NodeStatus | null,
+  isLeaderHidden: boolean
+): MemberState {
+  const { id, leader, role, lacks } = member
+  const lostLink = ofLeader?.silentVoters.find(voter => voter.id === id)
+  const silentMs = member.silentMs ?? lostLink?.silentMs ?? null
   const stuckMs = status === null ? (member.stuckMs ?? 0) : stuckMsOf(status)
   if (stuckMs > 0) return { member, status, isReachable: true, stuckMs, level: 'bad', text: stuckText(stuckMs) }
   const isHidden = isLeaderHidden && status === null && silentMs === null
-  const isReachable = isHidden ? null : status !== null || (silentMs !== null && silentMs <= silentMsMax)
+  const answers = status !== null || (silentMs !== null && silentMs <= silentMsMax)
+  const isReachable = isHidden ? null : answers && lostLink === undefined
   const found = (level: MemberState['level'], text: string): MemberState => {
     return { member, status, isReachable, stuckMs, level, text }
   }
   if (role === 'waiting') return found('warn', 'waits for admission')
   if (isHidden) return found('quiet', 'not visible from here')
-  if (!isReachable) {
-    return found('bad', silentMs === null ? 'unreachable' : `unreachable for ${formatDuration(silentMs)}`)
-  }
+  if (!isReachable && status !== null) return found('bad', status.reasons[0] ?? 'cut off from the leader')
+  if (!isReachable) return found('bad', `unreachable${silentMs === null ? '' : ` for ${formatDuration(silentMs)}`}`)
   if (status !== null) {
+    if (ofLeader !== null && isStalled(status, ofLeader)) return found('warn', stalledText)
     if (status.health.diskStallMs > 1_000)
       return found('warn', `disk stalled for ${formatDuration(status.health.diskStallMs)}`)
     if (status.space !== 'ample')

@@ -1,13 +1,22 @@
 // The state of the cluster as the console shows it, depending on what the browser reaches.
 import { t } from 'tap'
-import { loadCluster, resilienceOf } from '../../../lib/console/cluster/member-state.ts'
+import { type ClusterState, loadCluster, resilienceOf } from '../../../lib/console/cluster/member-state.ts'
 import type { NodeStatus } from '../../../lib/node/status.ts'
 import type { MemberStatus } from '../../../lib/protocol/admin.ts'
 
 const ids = ['n1', 'n2', 'n3']
 const listed = ids.map(id => ({ id, address: `${id}:7001`, role: 'voter', incarnation: id }) as const)
 const health = { diskStallMs: 0, stuckMs: 0, unfit: null }
-const healthy = { ready: true, leader: 'n2', space: 'ample', health, members: listed, stuckVoters: [] }
+const healthy = {
+  ready: true,
+  leader: 'n2',
+  space: 'ample',
+  health,
+  members: listed,
+  stuckVoters: [],
+  silentVoters: [],
+  reasons: []
+}
 
 interface Reached {
   /** What the leader answers; absent if the browser does not reach it. */
@@ -16,22 +25,28 @@ interface Reached {
   readonly others?: readonly string[]
   /** The status of n1, which serves the page, as far as it differs from that of a healthy node. */
   readonly own?: Partial<NodeStatus>
+  /** The same for n2, which leads. */
+  readonly leading?: Partial<NodeStatus>
 }
 
 function unreachable(name: string): never {
   throw new Error(`no answer from ${name}`)
 }
 
-async function shown({ members, others = [], own }: Reached): Promise<object> {
-  const state = await loadCluster({
+function load({ members, others = [], own, leading }: Reached): Promise<ClusterState> {
+  return loadCluster({
     db: { cluster: { members: async () => [...(members ?? unreachable('the leader'))] } },
     anyMember: { status: async () => ({ ...healthy, id: 'n1', ...own }) as NodeStatus },
     fetch: async <T>(_: string, address: string) => {
       const id = address.slice(0, 2)
-      if (others.includes(id)) return { ...healthy, id } as T
+      if (others.includes(id)) return { ...healthy, id, ...(id === 'n2' && leading) } as T
       return unreachable(id)
     }
   })
+}
+
+async function shown(reached: Reached): Promise<object> {
+  const state = await load(reached)
   return { tolerates: state.tolerates, voters: state.redundancy, texts: state.members.map(({ text }) => text) }
 }
 
@@ -72,6 +87,34 @@ t.test('without a leader, members that do not answer are unreachable', async t =
     voters: '3 voters, 1 alive, has no majority: n2 gone, n3 gone',
     texts: ['no leader is known', 'unreachable', 'unreachable']
   })
+})
+
+t.test('a voter that helps no write to commit is not counted on', async t => {
+  const members = listed.map(member => ({ ...member, leader: member.id === 'n2', silentMs: 10, lacks: 0 }))
+  const leading = { silentVoters: [{ id: 'n3', silentMs: 10 }] }
+  const without = (text: string, state = 'gone for 10ms') => ({
+    tolerates: 0,
+    voters: `3 voters, 2 alive, survives no failure: n3 ${state}`,
+    texts: ['follower', 'leader', text]
+  })
+  t.strictSame(await shown({ members, others: ['n2'], leading }), without('unreachable for 10ms'))
+  t.strictSame(await shown({ members, others: ['n2', 'n3'], leading }), without('cut off from the leader'))
+  const own = { durableIndex: 5, appliedIndex: 5, progress: { idleMs: 60_000, earlierCommitIndex: 5 } }
+  const ahead = { appliedIndex: 9, progress: { idleMs: 0, earlierCommitIndex: 9 } }
+  t.strictSame(await shown({ members, others: ['n2'], own, leading: ahead }), {
+    tolerates: 0,
+    voters: '3 voters, 2 alive, survives no failure: n1 behind without progress',
+    texts: ['behind without progress', 'leader', 'follower']
+  })
+})
+
+t.test('a cluster without a leader is never shown in green', async t => {
+  const members = listed.map(member => ({ ...member, leader: member.id === 'n2', silentMs: 10, lacks: 0 }))
+  const own = { ready: false, leader: null, reasons: ['no leader is known'] }
+  const electing = await load({ own, others: ['n2', 'n3'] })
+  t.strictSame(resilienceOf(electing), { level: 'bad', text: 'No leader: writes and linearizable reads wait' })
+  t.equal((await load({ members, own, others: ['n3'] })).members[1]?.text, 'unreachable', 'the leader has just failed')
+  t.equal((await load({ members, own, others: ['n2'] })).leader, 'n2', 'only the node of the page has lost it')
 })
 
 t.test('a new node is told to join a member that runs', async t => {
