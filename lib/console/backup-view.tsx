@@ -1,17 +1,17 @@
 // Downloads a backup, and checks backups in the browser.
 
 import { useState } from 'preact/hooks'
-import { isError } from '../base/errors/errors.ts'
 import { errorText } from '../base/errors/usage-error.ts'
 import { formatSize } from '../base/text/size-text.ts'
 import { type CheckedBackup, checkWholeBackup } from '../storage/backup/backup-check.ts'
+import { useAction } from './elements/action.ts'
 import { Fault } from './elements/components.tsx'
 import { saveFile } from './elements/save-file.ts'
 import type { ViewProps } from './session/session.ts'
 
 interface Task {
   readonly file: string
-  readonly state: 'loading' | 'checking' | CheckedBackup | Error
+  readonly state: 'loading' | 'checking' | CheckedBackup
   /** The progress, from 0 to 1. */
   readonly progress?: number
 }
@@ -26,17 +26,21 @@ export function BackupView({ session, machineKind }: ViewProps) {
     })
     setTask({ file, state })
   }
-  const run = (file: string, work: (file: string) => Promise<void>): void => {
-    work(file).catch((reason: unknown) => setTask({ file, state: new Error(errorText(reason)) }))
-  }
+  const { act, fault, isBusy } = useAction()
+  const run = (file: string, work: (file: string) => Promise<void>): void =>
+    act(() =>
+      work(file).catch((reason: unknown) => {
+        setTask(null)
+        throw new Error(`${file}: ${errorText(reason)}`)
+      })
+    )
   const download = async (file: string): Promise<void> => {
     setTask({ file, state: 'loading' })
     const content = await session.backup()
     await check(file, content)
-    saveFile(file, content)
+    saveFile(file, content, session.signal)
   }
   const contents = machineKind === 'key-value' ? 'all keys, leases, quotas, users and roles' : 'the whole state'
-  const isBusy = task?.state === 'loading' || task?.state === 'checking'
   return (
     <section class="card">
       <h2>Backup</h2>
@@ -58,6 +62,7 @@ export function BackupView({ session, machineKind }: ViewProps) {
           />
         </label>
       </div>
+      <Fault text={fault} />
       {task !== null && <Result task={task} />}
       <p class="quiet">The check runs in your browser: it finds every missing or altered byte. The file stays here.</p>
       <h3>Test a restore</h3>
@@ -78,7 +83,6 @@ function Result({ task: { file, state, progress = 0 } }: { readonly task: Task }
       </p>
     )
   }
-  if (isError(state)) return <Fault text={`${file}: ${state.message}`} />
   const { clusterId, madeAt, last, size, membership } = state.header
   return (
     <div role="status">

@@ -6,12 +6,13 @@ import { BackupView } from './backup-view.tsx'
 import { ClusterView } from './cluster/cluster-view.tsx'
 import { StaleDataNotice } from './cluster/stale-data-notice.tsx'
 import { CollectionsView } from './collections/collections-view.tsx'
+import { LateFault } from './elements/action.ts'
 import { Button, Fault, Refusal } from './elements/components.tsx'
 import { ignoreSecondClicks } from './elements/double-click.ts'
 import { visibleText } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 import { KeysView } from './keys/keys-view.tsx'
-import { mayLeave } from './keys/unsaved-edit.ts'
+import { dropDraft, mayLeave } from './keys/unsaved-edit.ts'
 import { LeasesView } from './locks/leases-view.tsx'
 import { LocksView } from './locks/locks-view.tsx'
 import { MachineView } from './machine/machine-view.tsx'
@@ -74,7 +75,9 @@ function Console() {
   const open = async (credentials: ConsoleLogin): Promise<void> => {
     const next = new ConsoleSession(credentials, session?.anyMember.address)
     try {
+      const isSameUser = session !== null && (await next.hasUserOf(session))
       await next.checkLogin()
+      if (!isSameUser) dropDraft()
       next.onRefused = () =>
         showForm(`${next.hasLogin ? 'Your login has ended' : 'The cluster needs a login'}. Log in to continue.`)
       setSession(next)
@@ -109,11 +112,12 @@ function Page({ session, hash, logOut }: PageProps) {
   const [name, { view: View, needs, forAdmins }] = tabs.find(([id]) => id === wanted) ?? tabs[0]!
   const loadAccess = () => session.refreshAccess(machineKind).then(() => machineKind)
   const { data, error } = usePolling(loadAccess, 60_000, [name, machineKind])
+  const [lateFault, setLateFault] = useState<string | null>(null)
   const { user, isAdmin } = session.access
   // The view of the cluster must also appear while no node can say what the user may do.
   const isWaiting = data === null && error === null && (needs ?? forAdmins) !== undefined
   return (
-    <>
+    <LateFault.Provider value={setLateFault}>
       <header>
         <a class="brand" href="#/cluster">
           stretto
@@ -130,6 +134,11 @@ function Page({ session, hash, logOut }: PageProps) {
       </header>
       <main>
         <StaleDataNotice session={session} />
+        {lateFault !== null && (
+          <p class="card bad" role="alert">
+            An earlier action has failed: {lateFault} <Button text="Dismiss" click={() => setLateFault(null)} />
+          </p>
+        )}
         {isWaiting ? (
           <p class="quiet">Loading …</p>
         ) : !forAdmins || isAdmin ? (
@@ -140,7 +149,7 @@ function Page({ session, hash, logOut }: PageProps) {
           <Fault text="This needs the adminToken of the cluster. Log out, and log in with it." variant="card" />
         )}
       </main>
-    </>
+    </LateFault.Provider>
   )
 }
 

@@ -26,7 +26,8 @@ export function QuotasView({ session: { db } }: ViewProps) {
     act(() => db.quotas.delete(prefix), `Delete the quota of ${displayKey(prefix) || 'all keys'}? The keys stay.`)
   return (
     <>
-      <Fault text={fault ?? error} variant="card" />
+      <Fault text={fault} variant="card" />
+      <Fault text={error} variant="card" />
       <section class="card">
         <h2>Quotas</h2>
         <p class="quiet">A write that would exceed the quota of its prefix is refused. Deletes always work.</p>

@@ -1,9 +1,13 @@
 // Logins and limited users of the console in a real browser: directly, over TLS, and behind a proxy.
 import { createHash, X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import http from 'node:http'
+import net, { type AddressInfo } from 'node:net'
+import { pipeline } from 'node:stream'
 import { type Test, t } from 'tap'
 import { type Client, connect } from '../../lib/client/client.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
-import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
+import { canImportCertificates, chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 import { TcpProxy } from '../helpers/node/tcp-proxy.ts'
 import { until } from '../helpers/time/awaited.ts'
@@ -18,7 +22,7 @@ async function enableUsers({ auth }: Client): Promise<void> {
   await auth.addRole('team')
   await auth.grantPermission('team', 'read', { prefix: 'orders/' })
   await auth.grantPermission('team', 'readwrite', { prefix: 'team-a/' })
-  await auth.grantPermission('team', 'read', { key: 'currency' })
+  for (const key of ['currency', 'unused']) await auth.grantPermission('team', 'read', { key })
   await auth.grantPermission('team', 'read', { from: 'log/1', to: 'log/5' })
   await auth.grantRole('ada', 'team')
   await auth.enable()
@@ -103,7 +107,8 @@ t.test('a limited user is offered only what it may do', { skip }, async t => {
   await logIn(page, 'ada', password)
   await page.click('Keys')
   await page.shows('log/2')
-  t.strictSame(await textsOf(page, '.keys a'), ['orders/', 'team-a/', 'currency', 'log/2'])
+  t.strictSame(await textsOf(page, '.keys a'), ['orders/', 'team-a/', 'currency', 'unused', 'log/2'])
+  await page.shows('unused\ndoes not exist')
   await page.click('orders/')
   await page.shows('a value')
   t.strictSame(await textsOf(page, 'main button'), [])
@@ -132,6 +137,14 @@ t.test('a limited user is offered only what it may do', { skip }, async t => {
   await page.click('mail')
   await page.click('Pause')
   await page.shows('paused')
+  await page.click('Cluster')
+  await page.shows('Members')
+  await page.evaluate("location.hash = '#/queues/team-a%2F/mail'")
+  await page.click('Resume')
+  await page.evaluate("location.hash = '#/queues/private%2F/mail'")
+  await page.shows('This needs the permission read for private/')
+  await page.fill('[type=search]', 'orders/eu/')
+  await page.shows('No queue has jobs or workers in orders/eu/.')
 
   await db.put('secret', 'a value', { ttl: '1h' })
   for (const view of ['Leases', 'Traffic', 'Quotas', 'Backup']) {
@@ -163,6 +176,67 @@ t.test('a login begins and ends while the node of the page is down', { skip }, a
   t.strictSame(await textsOf(page, '.user'), ['ada'])
   await connectRoot(t, cluster.address('n2')).auth.setPassword('ada', 'another password')
   await page.shows('Your login has ended')
+})
+
+t.test('the end of a login drops what belongs to it', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  await enableUsers(cluster.client())
+  const db = connectRoot(t, cluster.address('n1'))
+  await db.put('team-a/note', 'stored')
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/#/keys/at/team-a/note`)
+  const editorText = async (): Promise<unknown> => {
+    await page.shows('Created at')
+    return await page.evaluate("document.querySelector('textarea').value")
+  }
+  const endLogin = async (token: string): Promise<void> => {
+    await db.auth.revokeToken(token)
+    await page.shows('Your login has ended')
+  }
+  await logIn(page, '', await db.auth.createToken('first', { user: 'ada' }))
+  await page.fill('textarea', 'private')
+  await endLogin('first')
+  await submitLogin(page, 'root', 'a wrong password')
+  await page.shows('wrong user or password')
+  await logIn(page, '', await db.auth.createToken('second', { user: 'ada' }))
+  t.equal(await editorText(), 'private', 'the same user finds the draft')
+  await endLogin('second')
+  await logIn(page, 'root', password)
+  t.equal(await editorText(), 'stored', 'another user does not')
+
+  // The backup has arrived, and its check is held until the user has logged out.
+  await page.evaluate(`
+    saved = 0
+    URL.createObjectURL = () => (saved++, 'data:,')
+    released = Promise.withResolvers()
+    Blob.prototype.slice = (slice => function (...bounds) {
+      const bytes = slice.apply(this, bounds).arrayBuffer()
+      window.isChecking = true
+      return { arrayBuffer: () => released.promise.then(() => bytes) }
+    })(Blob.prototype.slice)`)
+  for (const text of ['Backup', 'Download a backup']) await page.click(text)
+  await until('the check of the backup', async () => (await page.evaluate('window.isChecking')) === true)
+  await page.click('Log out')
+  await page.evaluate('released.resolve()')
+  await logIn(page, 'root', password)
+  await page.click('Download a backup')
+  await page.shows('complete and unaltered')
+  t.equal(await page.evaluate('saved'), 1, 'only the second download is saved')
+  t.notMatch(await page.text(), /failed/)
+})
+
+t.test('without a majority, only the right password logs in', { skip }, async t => {
+  const cluster = await RealCluster.start(t, { size: 2 })
+  await enableUsers(cluster.client())
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/`)
+  await logIn(page, 'root', password)
+  await cluster.node('n2').kill()
+  await page.shows('No majority')
+  await page.click('Log out')
+  await submitLogin(page, 'ada', 'a wrong password')
+  await page.shows('No node has accepted this login')
+  await logIn(page, 'ada', password)
+  await page.shows('No majority')
+  t.strictSame(await textsOf(page, '.user'), ['ada'])
 })
 
 t.test('an ended login returns to the form, behind a proxy', { skip }, async t => {
@@ -204,4 +278,82 @@ t.test('an ended login returns to the form, at a closed node with TLS', { skip }
   const publicKey = new X509Certificate(own.cert).publicKey.export({ type: 'spki', format: 'der' })
   const trust = `--ignore-certificate-errors-spki-list=${createHash('sha256').update(publicKey).digest('base64')}`
   await endLogins(t, await OpenedPage.open(t, chromiumFile!, `https://${address}/`, [trust]), db)
+})
+
+const skipCertificate = skip || (!canImportCertificates && 'no openssl, certutil or pk12util here')
+
+t.test('a client certificate logs in, with the permissions of its user', { skip: skipCertificate }, async t => {
+  const directory = new CertificateDirectory()
+  t.teardown(() => directory.remove())
+  const authority = await TestAuthority.create()
+  const { cert, key, ca } = directory.write('n1', await authority.node('n1'))
+  const args = ['--require-auth', '--tls-cert', cert, '--tls-key', key, '--tls-ca', ca]
+  const address = (await RealCluster.startInProcess(t, { size: 1, args })).address('n1')
+  const certificateOf = async (user: string) => directory.write(user, await authority.client(user))
+  const db = connect([`wss://${address}`], { tls: await certificateOf('root'), timeout: '30s' })
+  t.teardown(() => db.close())
+  await enableUsers(db)
+  const page = await OpenedPage.open(t, chromiumFile!, `https://${address}/`, [], await certificateOf('ada'))
+  await page.shows('1 voter, 1 alive')
+  await page.evaluate("location.hash = '#/keys/at/team-a/note'")
+  await page.fill('textarea', 'by certificate')
+  await page.click('Save')
+  await page.shows('Created at')
+  t.equal((await db.get('team-a/note'))?.value, 'by certificate')
+  t.strictSame(await textsOf(page, 'header .user, header button'), ['ada'], 'the page cannot end this login')
+  await page.click('Backup')
+  await page.shows('This needs the permission admin')
+  await db.auth.grantRole('ada', 'root')
+  for (const text of ['Cluster', 'Traffic']) await page.click(text)
+  await page.shows('All nodes')
+  for (const text of ['Backup', 'Download a backup']) await page.click(text)
+  await page.shows('complete and unaltered')
+  await db.auth.deleteUser('ada')
+  await page.shows('The cluster needs a login')
+})
+
+/** Forwards requests and WebSockets as a reverse proxy does, for a client at another machine. Returns its port. */
+async function startReverseProxy(t: Test, address: string): Promise<number> {
+  const target = { host: '127.0.0.1', port: Number(address.split(':')[1]) }
+  const forwarded = ({ headers }: http.IncomingMessage) => ({ ...headers, 'x-forwarded-for': '192.0.2.7' })
+  const server = http.createServer((request, response) => {
+    const { method, url: path } = request
+    const onward = http.request({ ...target, method, path, headers: forwarded(request), agent: false }, answer =>
+      answer.pipe(response.writeHead(answer.statusCode!, answer.headers))
+    )
+    request.pipe(onward).on('error', () => response.destroy())
+  })
+  server.on('upgrade', (request, near) => {
+    const far = net.connect(target)
+    const lines = Object.entries(forwarded(request)).map(([name, value]) => `${name}: ${String(value)}\r\n`)
+    far.write(`GET ${request.url} HTTP/1.1\r\n${lines.join('')}\r\n`)
+    pipeline(near, far, near, () => {})
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close().closeAllConnections())
+  return (server.address() as AddressInfo).port
+}
+
+t.test('the console works under the name of a reverse proxy, and only with a login', { skip }, async t => {
+  const name = 'console.example'
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const address = cluster.address('n1')
+  await enableUsers(cluster.client())
+  await cluster.node('n1').stop()
+  await cluster.start('n1', { args: ['--allow-host', name] }).ready()
+  const url = `http://${name}:${await startReverseProxy(t, address)}/`
+  // The browser reaches nothing but the proxy.
+  const flags = ['--no-proxy-server', `--host-resolver-rules=MAP ${name} 127.0.0.1, MAP * ~NOTFOUND`]
+  const page = await OpenedPage.open(t, chromiumFile!, url, flags)
+  const db = connectRoot(t, address)
+  await endLogins(t, page, db)
+  await logIn(page, 'root', password)
+  await page.click('Cluster')
+  await page.shows('1 voter, 1 alive')
+  await createQueue(db, 'mail').add({})
+  for (const text of ['Queues', 'mail']) await page.click(text)
+  await page.shows('Show data')
+  await page.click('Traffic')
+  await page.shows('Most active clients')
+  t.notMatch(await page.text(), /missing here/)
 })

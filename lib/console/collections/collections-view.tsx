@@ -9,7 +9,7 @@ import { IndexTable } from './index-table.tsx'
 import { RecordsCard } from './records-card.tsx'
 import { addressOf, parseSelection } from './selection.ts'
 
-export function CollectionsView({ session: { db, access }, path }: ViewProps) {
+export function CollectionsView({ session: { db, userKeys, access }, path }: ViewProps) {
   const [changes, setChanges] = useState(0)
   const { data, error } = usePolling(() => listIndexes(db), 2_000, [db, changes])
   const names = [...new Set(data?.map(collectionText))].sort()
@@ -44,7 +44,9 @@ export function CollectionsView({ session: { db, access }, path }: ViewProps) {
           </p>
         </section>
       )}
-      {names.includes(chosen) && <RecordsCard key={chosen} db={db} indexes={indexesOf(chosen)} selection={selection} />}
+      {names.includes(chosen) && (
+        <RecordsCard key={chosen} db={userKeys} indexes={indexesOf(chosen)} selection={selection} />
+      )}
       {names.includes(chosen) && (
         <details key={`indexes of ${chosen}`} class="card">
           <summary>Indexes of {chosen}</summary>

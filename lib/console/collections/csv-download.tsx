@@ -1,6 +1,6 @@
 // The button that saves all records of the table's result as CSV.
 
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
 import { decodeText } from '../../client/values/encoding.ts'
 import { namespaceOfPrefix } from '../../export/columns.ts'
 import { CsvWriter } from '../../export/row-writer.ts'
@@ -21,15 +21,13 @@ const resultBytesMax = 200_000_000
 
 export function CsvDownload({ source, reverse }: CsvDownloadProps) {
   const [recordsRead, setRecordsRead] = useState(0)
-  const { act, fault, isBusy } = useAction(() => setRecordsRead(0))
+  const { act, fault, isBusy, left } = useAction(() => setRecordsRead(0))
   const [warnings, setWarnings] = useState<readonly string[]>([])
-  const leaving = useMemo(() => new AbortController(), [])
-  useEffect(() => () => leaving.abort(), [])
   const download = async (): Promise<void> => {
     const writer = new CsvWriter(false)
-    const content = await readCsv({ source, reverse }, writer, setRecordsRead, leaving.signal)
+    const content = await readCsv({ source, reverse }, writer, setRecordsRead, left)
     const words = decodeText(source.namespace).match(/[\p{L}\p{N}]+/gu) ?? ['records']
-    saveFile(`${words.join('-')}.csv`, content)
+    saveFile(`${words.join('-')}.csv`, content, left)
     setWarnings(writer.warnings())
   }
   const text = isBusy ? `${countText(recordsRead, 'record')} read …` : 'Download CSV'

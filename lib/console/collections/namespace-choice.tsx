@@ -39,7 +39,7 @@ export function NamespaceChoice({ db, index, selection }: NamespaceChoiceProps) 
             {namespace}
           </a>
         ))}
-        {data !== null && data.length > suggestionsMax && <span class="quiet">and more</span>}
+        {data?.[0] !== undefined && <span class="quiet">and perhaps more</span>}
       </p>
     </section>
   )
@@ -49,8 +49,8 @@ export function NamespaceChoice({ db, index, selection }: NamespaceChoiceProps) 
 async function suggest(db: AdminStore, prefix: string, [part, ...rest]: readonly string[]): Promise<string[]> {
   if (part === undefined) return [prefix]
   const found: string[] = []
-  for (const item of (await listFolder(db, prefix, { itemsMax: suggestionsMax + 1 })).items) {
-    if (item.kind === 'folder' && found.length <= suggestionsMax)
+  for (const item of (await listFolder(db, prefix, { itemsMax: suggestionsMax })).items) {
+    if (item.kind === 'folder' && found.length < suggestionsMax)
       found.push(...(await suggest(db, item.prefix + part.slice(1), rest)))
   }
   return found

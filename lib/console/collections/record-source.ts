@@ -1,13 +1,12 @@
-// Reads a page or all records of a table, in the order of an index or of the keys.
+// Reads a page or all records of a table, in the order of an index or of the keys. `db` must hide the reserved keys.
 import { concatBytes } from '../../base/bytes.ts'
-import { encodeKey, encodeText, endOfPrefix, toBinaryString } from '../../client/values/encoding.ts'
+import { encodeKey, encodeText, endOfPrefix } from '../../client/values/encoding.ts'
 import { type AdminQuery, findStringReading, queryIndex } from '../../collection/admin/admin-query.ts'
 import { filterText, type TextFilter } from '../../collection/admin/filter.ts'
 import type { AdminStore } from '../../collection/admin/index-admin.ts'
 import { type RecordTable, recordTable } from '../../collection/admin/record-table.ts'
 import { matchesKey } from '../../collection/definition/pattern.ts'
 import { namespaceOfPrefix } from '../../export/columns.ts'
-import { reservedKeyPattern } from '../../protocol/kv/fields.ts'
 import { readEntry } from '../../protocol/kv/queries.ts'
 import { storedKeyOf } from '../keys/key-path.ts'
 import type { TableSelection } from './selection.ts'
@@ -75,13 +74,13 @@ function recordsWithKeys(db: AdminStore, namespace: Uint8Array, keys: RecordKeys
     async *readAll(reverse) {
       for await (const entry of db.range({ prefix, reverse })) {
         const key = encodeKey(storedKeyOf(entry))
-        if (isRecordKey(keys, key)) yield { key, value: entry.value }
+        if (keys.matches(key)) yield { key, value: entry.value }
       }
     },
     async count(signal) {
       let count = 0
       for await (const entry of db.range({ prefix, keysOnly: true, signal }))
-        if (isRecordKey(keys, encodeKey(storedKeyOf(entry)))) count++
+        if (keys.matches(encodeKey(storedKeyOf(entry)))) count++
       return count
     }
   }
@@ -118,7 +117,7 @@ async function readPageByKey(db: AdminStore, recordKeys: RecordKeys, selection: 
   let visited = 0
   for await (const entry of db.range({ ...range, reverse, keysOnly: true })) {
     const key = encodeKey(storedKeyOf(entry))
-    const isRecord = isRecordKey(recordKeys, key)
+    const isRecord = recordKeys.matches(key)
     if ((isRecord && keys.length === recordsPerPage) || visited++ === visitedKeysMax) {
       cursor = reverse ? previous : key
       break
@@ -142,8 +141,4 @@ async function* readAllByIndex(db: AdminStore, query: AdminQuery, reverse: boole
     if (cursor === null) return
     position = { cursor, atRevision: revision }
   }
-}
-
-function isRecordKey({ matches }: RecordKeys, key: Uint8Array): boolean {
-  return matches(key) && !reservedKeyPattern.test(toBinaryString(key))
 }

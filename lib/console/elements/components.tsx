@@ -43,11 +43,19 @@ interface ButtonProps {
   readonly disabled?: boolean
   /** For one of several buttons that choose what is shown. */
   readonly pressed?: boolean
+  readonly expanded?: boolean
 }
 
-export function Button({ text, click, disabled, pressed }: ButtonProps) {
+export function Button({ text, click, disabled, pressed, expanded }: ButtonProps) {
   return (
-    <button type="button" class="plain" disabled={disabled} aria-pressed={pressed} onClick={click}>
+    <button
+      type="button"
+      class="plain"
+      disabled={disabled}
+      aria-pressed={pressed}
+      aria-expanded={expanded}
+      onClick={click}
+    >
       {text}
     </button>
   )

@@ -15,11 +15,13 @@ export function editText(stored: string): EditedText {
   const json = stored.trimEnd()
   const form = shown === stored ? undefined : lineForms.find(form => form(withoutSpace(json)) === json)
   if (form === undefined) return { shown: stored, toStored: edited => withLineEnds(edited, stored) }
+  // The text area does not show this end.
   const end = stored.slice(json.length)
-  return {
-    shown,
-    toStored: edited => (isJson(edited) ? form(withoutSpace(edited)) + end : withLineEnds(edited, stored))
+  const toStored = (edited: string): string => {
+    if (isJson(edited)) return form(withoutSpace(edited)) + end
+    return withLineEnds(edited, stored) + (edited.endsWith('\n') ? '' : end)
   }
+  return { shown, toStored }
 }
 
 /** Whether the text is an object or an array in JSON. */

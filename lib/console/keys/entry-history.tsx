@@ -1,10 +1,11 @@
 // The earlier values of an entry, compared with the current one, and restored on request.
 
-import { useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Change, Entry } from '../../client/client.ts'
 import { useAction } from '../elements/action.ts'
-import { Fault } from '../elements/components.tsx'
+import { Button, Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf, textOrNull } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { prettyText } from './edited-text.ts'
 import type { StoredKey } from './key-path.ts'
@@ -16,31 +17,33 @@ interface EntryHistoryProps {
   readonly session: ConsoleSession
   readonly name: StoredKey
   readonly present: Entry<Uint8Array> | null
-  readonly restore: (version: Entry<Uint8Array>) => Promise<void>
+  readonly restore: (version: Entry<Uint8Array>) => Promise<unknown>
 }
 
 export function EntryHistory({ session, name, present, restore }: EntryHistoryProps) {
-  const [changes, setChanges] = useState<readonly Change<Uint8Array>[] | null>(null)
+  const [isOpen, setOpen] = useState(false)
   const [selected, setSelected] = useState<number | null>(null)
+  const toggle = (revision: number): void => setSelected(selected === revision ? null : revision)
   const { act, fault } = useAction()
-  const load = async (): Promise<void> => {
+  // The next poll reloads the list after a write. A load that began again at each write would never end for a busy key.
+  const loaded = useRef<Promise<readonly Change<Uint8Array>[]> | null>(null)
+  useEffect(() => void (loaded.current = null), [present, isOpen])
+  const read = async (signal: AbortSignal): Promise<readonly Change<Uint8Array>[]> => {
     const latest: Change<Uint8Array>[] = []
-    for await (const change of session.db.history(name)) {
+    for await (const change of session.db.history(name, { signal })) {
       latest.unshift(change)
       if (latest.length > changesMax) latest.pop()
     }
-    setChanges(latest)
+    return latest
   }
+  const load = async (signal: AbortSignal) => (isOpen ? await (loaded.current ??= read(signal)) : null)
+  const { data: changes, error } = usePolling(load, 1_000, [isOpen])
   return (
-    <details
-      class="card"
-      onToggle={event => {
-        if (event.currentTarget.open && changes === null) act(load)
-      }}
-    >
+    <details class="card" onToggle={event => setOpen(event.currentTarget.open)}>
       <summary>History</summary>
       <Fault text={fault} />
-      {changes === null && fault === null && <p class="quiet">Loading …</p>}
+      <Fault text={error} />
+      {changes === null && error === null && <p class="quiet">Loading …</p>}
       {changes?.length === 0 && <p class="quiet">Nothing is left of the history.</p>}
       <ul class="changes">
         {changes?.map(({ type, entry }) => (
@@ -48,14 +51,11 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
             <span class="quiet">{formatNumber(entry.modRevision)}</span>
             <code>{type === 'put' ? previewOf(entry.value) : 'deleted'}</code>
             {type === 'put' && entry.modRevision !== present?.modRevision && (
-              <button
-                type="button"
-                class="plain"
-                aria-expanded={selected === entry.modRevision}
-                onClick={() => setSelected(selected === entry.modRevision ? null : entry.modRevision)}
-              >
-                Compare
-              </button>
+              <Button
+                text="Compare"
+                expanded={selected === entry.modRevision}
+                click={() => toggle(entry.modRevision)}
+              />
             )}
             {type === 'put' && selected === entry.modRevision && (
               <div class="comparison">
@@ -70,6 +70,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
           </li>
         ))}
       </ul>
+      {changes?.length === changesMax && <p class="quiet">Only the last {changesMax} changes are shown.</p>}
     </details>
   )
 }

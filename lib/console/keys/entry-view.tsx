@@ -38,7 +38,6 @@ export function EntryView({ session, name }: EntryViewProps) {
       {entry !== undefined && <Editor session={session} name={name} entry={entry} />}
       {entry !== undefined && (
         <EntryHistory
-          key={entry?.modRevision ?? 0}
           session={session}
           name={name}
           present={entry}
@@ -56,21 +55,24 @@ function keeping(entry: Entry<Uint8Array> | null): { readonly ifRevision: number
   return { ifRevision: entry.modRevision, ...(lease !== 0 && { lease }) }
 }
 
-/** An entry that expires keeps its expiry. A version that had one becomes permanent only if the user says so. */
+/**
+ * An entry that expires keeps its expiry. A version that had one becomes permanent only if the user says so. Returns
+ * false if the user cancels.
+ */
 async function restore(
   { db }: ConsoleSession,
   key: StoredKey,
   version: Entry<Uint8Array>,
   present: Entry<Uint8Array> | null
-): Promise<void> {
+): Promise<boolean> {
   const options = keeping(present)
-  const put = async (expiry: { ttl?: string; lease?: string | number }): Promise<void> =>
-    void (await db.put(key, version.value, { ...options, ...expiry }))
+  const put = (expiry: { ttl?: string; lease?: string | number }): Promise<boolean> =>
+    db.put(key, version.value, { ...options, ...expiry }).then(() => true)
   const lease = version.leaseIdText ?? version.leaseId
   if (lease === 0 || options.lease !== undefined) return await put({})
   if (present === null && (await db.leases.ttl(lease)) !== null) return await put({ lease })
   const ttl = prompt('This version had an expiry. How long is it to live now? Write a time such as 20s, or "forever".')
-  if (ttl !== null) await put(ttl === 'forever' ? {} : { ttl })
+  return ttl !== null && (await put(ttl === 'forever' ? {} : { ttl }))
 }
 
 interface EditorProps extends EntryViewProps {
@@ -78,25 +80,30 @@ interface EditorProps extends EntryViewProps {
 }
 
 function Editor({ session, name, entry }: EditorProps) {
-  const stored = entry === null ? '' : textOrNull(entry.value)
-  const editing = editText(stored ?? '')
   const [draft, setDraft] = useDraft(name)
+  // An edit keeps the form of the value with which it began.
+  const base = draft === null ? entry : draft.base
+  const stored = base === null ? '' : textOrNull(base.value)
+  const editing = editText(stored ?? '')
+  const isGone = entry === null && base !== null
   const mayWrite = session.access.may('write', { key: name })
   // While a write is in progress, edits would be lost with the draft.
   const { act, fault, isBusy } = useAction()
   const change = (write: () => Promise<unknown>, question?: string): void =>
-    act(() => write().then(() => setDraft(null), explainConflict), question)
+    act(() => write().then(isDone => isDone === false || setDraft(null), explainConflict), question)
   const remove = (): void =>
     change(() => session.db.delete(name, { ifRevision: entry!.modRevision }), `Delete ${displayKey(name)}?`)
   const save = (): void => {
     const text = editing.toStored(draft?.text ?? '')
     const breaksJson = isJson(stored ?? '') && !isJson(text)
     if (breaksJson && !confirm('The text is no longer valid JSON. Save it anyway?')) return
-    change(() => session.db.put(name, new TextEncoder().encode(text), keeping(draft?.base ?? null)))
+    const value = new TextEncoder().encode(text)
+    if (isGone) change(() => restore(session, name, { ...base, value }, null), `${goneText} Create it again?`)
+    else change(() => session.db.put(name, value, keeping(base)))
   }
   const [isWhole, setWhole] = useState(false)
-  const isLong = stored !== null && stored.length > editedLengthMax && !isWhole
-  const isOutdated = draft !== null && draft.base?.modRevision !== entry?.modRevision
+  const isLong = stored !== null && stored.length > editedLengthMax && !isWhole && draft === null
+  const isOutdated = base?.modRevision !== entry?.modRevision
   const value = draft?.text ?? (stored === null || isLong ? '' : isWhole ? stored : editing.shown)
   return (
     <section class="card">
@@ -112,7 +119,7 @@ function Editor({ session, name, entry }: EditorProps) {
         </dl>
       )}
       {stored === null ? (
-        <pre class="value">{hexLines(entry!.value)}</pre>
+        <pre class="value">{hexLines(base!.value)}</pre>
       ) : isLong ? (
         <p>
           <code>{stored.slice(0, startLength)} …</code>
@@ -124,14 +131,12 @@ function Editor({ session, name, entry }: EditorProps) {
           rows={Math.min(24, Math.max(4, value.split('\n').length + 1))}
           value={value}
           readOnly={isBusy || !mayWrite}
-          onInput={({ currentTarget }) =>
-            setDraft({ text: currentTarget.value, base: draft === null ? entry : draft.base })
-          }
+          onInput={({ currentTarget }) => setDraft({ text: currentTarget.value, base })}
         />
       )}
       {(fault !== null || isOutdated) && (
         <p class="warn" role="alert">
-          {fault ?? 'The entry has changed since you started editing it.'}
+          {fault ?? (isGone ? goneText : 'The entry has changed since you started editing it.')}
         </p>
       )}
       <div class="actions">
@@ -148,6 +153,8 @@ function Editor({ session, name, entry }: EditorProps) {
     </section>
   )
 }
+
+const goneText = 'The key has expired or was deleted since you started editing it.'
 
 function explainConflict(error: unknown): never {
   if (!hasCode(error, 'CONDITION_FAILED')) throw error

@@ -22,7 +22,7 @@ export function KeyRow({ session, name, prefix }: KeyRowProps) {
   const read = async (signal: AbortSignal): Promise<{ readonly value?: string; readonly note: string } | null> => {
     if (!isSeen) return null
     const entry = await session.db.get(name, { consistency: 'session', signal })
-    if (entry === null) return { note: 'deleted' }
+    if (entry === null) return { note: 'does not exist' }
     return { value: visibleText(previewOf(entry.value)), note: `revision ${formatNumber(entry.modRevision)}` }
   }
   const { data: shown, error } = usePolling(read, null, [isSeen])

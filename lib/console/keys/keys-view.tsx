@@ -46,11 +46,11 @@ function Folder({ session, prefix }: FolderProps) {
   const [page, setPage] = useState<TreePage | null>(null)
   const { act, fault, isBusy } = useAction()
   const [search, setSearch] = useState('')
-  const load = async (from: StoredKey | undefined, before: TreePage['items']): Promise<void> => {
-    const { items, next } = await listFolder(session.db, prefix, { from, itemsMax, consistency: 'session' })
+  const load = async (from: StoredKey, before: TreePage['items']): Promise<void> => {
+    const { items, next } = await listFolder(session.userKeys, prefix, { from, itemsMax, consistency: 'session' })
     setPage({ items: [...before, ...items], next })
   }
-  useEffect(() => act(() => load(undefined, [])), [])
+  useEffect(() => act(() => load(prefix, [])), [])
   const create = submitting<'name'>(({ name }) => (location.hash = `#/keys/at/${toPath(prefix + name)}`))
   return (
     <>
@@ -118,11 +118,11 @@ function SearchResults({ session, prefix, text }: FolderProps & { readonly text:
     let seen = 0
     const show = (isDone: boolean): void => setState({ found: [...found.values()], seen, isDone })
     // The cluster finds the keys that begin with the text without reading the others.
-    for await (const entry of session.db.range({ ...terms, prefix: prefix + text, limit: foundMax }))
+    for await (const entry of session.userKeys.range({ ...terms, prefix: prefix + text, limit: foundMax }))
       add(storedKeyOf(entry))
     if (found.size < foundMax) {
       show(false)
-      for await (const entry of session.db.range({ ...terms, prefix })) {
+      for await (const entry of session.userKeys.range({ ...terms, prefix })) {
         seen++
         if (matches(entry.key) || matches(keyLabel(entry.key))) add(storedKeyOf(entry))
         if (found.size === foundMax) break
@@ -137,7 +137,7 @@ function SearchResults({ session, prefix, text }: FolderProps & { readonly text:
     <section class="card">
       <Fault text={fault} />
       <p class="quiet" role="status">
-        {isDone || fault !== null ? '' : 'Searching … '}
+        {isDone ? '' : fault === null ? 'Searching … ' : 'The search is incomplete: '}
         {found.length === foundMax
           ? `${foundMax} matches, perhaps more`
           : `${found.length} ${found.length === 1 ? 'match' : 'matches'} in ${formatNumber(seen)} keys`}

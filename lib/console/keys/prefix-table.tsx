@@ -8,7 +8,7 @@ import type { ViewProps } from '../session/session.ts'
 import { Breadcrumbs } from './breadcrumbs.tsx'
 import { toPath } from './key-path.ts'
 
-export function PrefixTable({ session: { db }, path }: Pick<ViewProps, 'session' | 'path'>) {
+export function PrefixTable({ session: { userKeys }, path }: Pick<ViewProps, 'session' | 'path'>) {
   const selection = parseSelection('keys/table', path)
   const prefix = selection.collection
   const open = submitting<'prefix'>(fields => changeSelection(selection, { collection: fields.prefix }))
@@ -24,7 +24,7 @@ export function PrefixTable({ session: { db }, path }: Pick<ViewProps, 'session'
             Show as a list
           </a>
         </form>
-        <RecordPages source={recordsUnder(db, prefix)} selection={selection} />
+        <RecordPages source={recordsUnder(userKeys, prefix)} selection={selection} />
       </section>
     </>
   )

@@ -9,13 +9,13 @@ import { KeyRow } from './key-row.tsx'
 const limit = 200
 
 export function ReadableKeys({ session, prefix }: { readonly session: ConsoleSession; readonly prefix: string }) {
-  const { db, access } = session
+  const { userKeys, access } = session
   const below = access.readable.filter(each => displayKey(each.prefix ?? each.key ?? each.from!).startsWith(prefix))
   const folders = access.namespaces.filter(folder => folder.startsWith(prefix))
   const load = async () => {
     const lists = below.map(async ({ key, prefix: bytes, from, to }) => {
       if (typeof bytes === 'string' || key !== undefined) return key === undefined ? [] : [key]
-      return (await db.range({ prefix: bytes, from, to, limit, keysOnly: true }).toArray()).map(storedKeyOf)
+      return (await userKeys.range({ prefix: bytes, from, to, limit, keysOnly: true }).toArray()).map(storedKeyOf)
     })
     return new Map((await Promise.all(lists)).flat().map(key => [toPath(key), key]))
   }

@@ -1,4 +1,4 @@
-// The edit that has not been saved. It lives outside the editor, so that it outlasts a login that ends meanwhile.
+// The edit that has not been saved. It lives outside the editor, so that its user finds it again after a new login.
 import { useState } from 'preact/hooks'
 import type { Entry } from '../../client/client.ts'
 import { displayKey, type StoredKey, toPath } from './key-path.ts'
@@ -16,6 +16,10 @@ export function useDraft(key: StoredKey): readonly [Draft | null, (draft: Draft 
     setDraft(next)
   }
   return [draft, change]
+}
+
+export function dropDraft(): void {
+  unsaved = null
 }
 
 /** Asks before an unsaved edit is lost, and returns false if the user keeps it. */

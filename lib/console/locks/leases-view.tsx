@@ -96,14 +96,11 @@ function Lease({ session, lease }: { readonly session: ConsoleSession; readonly 
         {keyCount === 0 && <span class="quiet">no keys</span>}
         {isHidden && <span class="quiet">{countText(keyCount, 'key')} that you may not read</span>}
         {!isHidden && keyCount > (asked === null ? keys.length : keysShown) && (
-          <button
-            type="button"
-            class="plain"
-            onClick={asked === null ? show : () => setAsked(null)}
-            aria-expanded={asked !== null}
-          >
-            {asked === null ? `All ${countText(keyCount, 'key')}` : 'Fewer'}
-          </button>
+          <Button
+            text={asked === null ? `All ${countText(keyCount, 'key')}` : 'Fewer'}
+            expanded={asked !== null}
+            click={asked === null ? show : () => setAsked(null)}
+          />
         )}
       </div>
       <span>
@@ -120,7 +117,7 @@ function LeasedKey({ name }: { readonly name: StoredKey }) {
   const lock = lockOfKey(displayKey(name))
   if (lock === null) return <a href={`#/keys/at/${toPath(name)}`}>{keyLabel(name)}</a>
   return (
-    <a href="#/locks">
+    <a href={`#/locks/${toPath(lock.namespace)}/`}>
       {lock.kind} {lock.name}
     </a>
   )

@@ -14,11 +14,13 @@ interface ShownQueue {
   readonly waiting: readonly Contender[]
 }
 
-const entriesMax = 1_000
-/** The remaining time is shown for this many holders. */
+/** Of each kind. */
+export const queuesMax = 1_000
+/** The remaining time is shown for this many holders of each kind. */
 const remainingMax = 100
 
 interface LockKey {
+  readonly namespace: string
   readonly kind: LockKind
   readonly name: string
   /** What follows the name: where in the queue this key stands. */
@@ -28,28 +30,29 @@ interface LockKey {
 /** The lock, semaphore or election whose queue has this key; null for any other key. */
 export function lockOfKey(key: string): LockKey | null {
   // The client keeps these keys apart from others by a character 0 after the namespace.
-  const [, kind, name = '', rest = ''] = key.split('\0')
-  return kind === 'lock' || kind === 'semaphore' || kind === 'election' ? { kind, name, rest } : null
+  const [namespace = '', kind, name = '', rest = ''] = key.split('\0')
+  return kind === 'lock' || kind === 'semaphore' || kind === 'election' ? { namespace, kind, name, rest } : null
 }
 
 /** @param namespace - The prefix of the keys; empty for those outside of namespaces. */
 export async function loadQueues(db: Client<Uint8Array>, namespace: string): Promise<readonly ShownQueue[]> {
-  const queues = new Map<
-    string,
-    { kind: LockKind; name: string; entries: { entry: Entry<Uint8Array>; group: string }[] }
-  >()
-  for await (const entry of db.range({ prefix: `${namespace}\0`, limit: entriesMax })) {
-    const lockKey = lockOfKey(entry.key.slice(namespace.length))
-    if (lockKey === null) continue
-    const { kind, name, rest } = lockKey
-    const id = `${kind} ${name}`
-    const queue = queues.get(id) ?? { kind, name, entries: [] }
-    queue.entries.push({ entry, group: rest.slice(0, 2) })
-    queues.set(id, queue)
+  const kinds = ['election', 'lock', 'semaphore'] as const
+  return (await Promise.all(kinds.map(kind => loadKind(db, namespace, kind)))).flat()
+}
+
+/** Reads each queue whole, because any of its keys can be that of the holder. */
+async function loadKind(db: Client<Uint8Array>, namespace: string, kind: LockKind): Promise<readonly ShownQueue[]> {
+  const queues = new Map<string, { entry: Entry<Uint8Array>; group: string }[]>()
+  for await (const entry of db.range({ prefix: `${namespace}\0${kind}\0` })) {
+    const { name, rest } = lockOfKey(entry.key.slice(namespace.length))!
+    if (!queues.has(name) && queues.size === queuesMax) break
+    const entries = queues.get(name) ?? []
+    entries.push({ entry, group: rest.slice(0, 2) })
+    queues.set(name, entries)
   }
   let shown = 0
   return Promise.all(
-    [...queues.values()].map(async ({ kind, name, entries }) => {
+    Array.from(queues, async ([name, entries]) => {
       const inOrder = entries.toSorted((a, b) => a.entry.createRevision - b.entry.createRevision)
       const holds = ({ group }: { group: string }, at: number): boolean =>
         kind === 'semaphore' ? group === 'h/' : at === 0

@@ -1,16 +1,16 @@
 // Locks, semaphores and elections, with who holds them and who waits.
-import { useState } from 'preact/hooks'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatHolder } from '../../client/lock/holder.ts'
 import { NamespaceInput, Refusal } from '../elements/components.tsx'
-import { previewOf } from '../elements/format.ts'
+import { formatNumber, previewOf } from '../elements/format.ts'
+import { placeText, useNamespace } from '../elements/namespace.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
-import { loadQueues } from './lock-queues.ts'
+import { loadQueues, queuesMax } from './lock-queues.ts'
 
-export function LocksView({ session }: ViewProps) {
+export function LocksView({ session, path }: ViewProps) {
   const { access } = session
-  const [namespace, setNamespace] = useState(access.namespaces[0] ?? '')
+  const [namespace, setNamespace] = useNamespace(path, access.namespaces)
   return (
     <section class="card">
       <h2>Locks, semaphores and elections</h2>
@@ -30,11 +30,8 @@ function Queues({ session, namespace }: { readonly session: ConsoleSession; read
   return (
     <>
       {error !== null && <p class="warn">{error}</p>}
-      {data.length === 0 && (
-        <p class="quiet">
-          No client holds a lock or leads an election {namespace === '' ? 'outside of namespaces' : `in ${namespace}`}.
-        </p>
-      )}
+      {data.length === 0 && <p class="quiet">No client holds a lock or leads an election {placeText(namespace)}.</p>}
+      {data.length >= queuesMax && <p class="warn">Only the first {formatNumber(queuesMax)} of each kind are shown.</p>}
       <ul class="changes">
         {data.map(({ kind, name, holders, waiting }) => (
           <li key={`${kind} ${name}`}>

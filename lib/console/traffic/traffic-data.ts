@@ -33,7 +33,9 @@ export class TrafficLoader {
   async load(): Promise<ClusterTraffic> {
     const { members } = await this.#session.anyMember.status()
     const all = await Promise.allSettled(
-      members.map(async ({ id, address }) => {
+      members.map(async ({ id, address: listed }) => {
+        // A proxy may be the only way to the node, but of several members a load balancer could choose any.
+        const address = members.length === 1 ? this.#session.anyMember.address : listed
         const known = this.#samples.get(id) ?? []
         const since = known.at(-1)?.at ?? 0
         const [hot, added] = await Promise.all([

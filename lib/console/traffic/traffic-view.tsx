@@ -50,7 +50,7 @@ function Figures({ nodes, machineKind }: Pick<ViewProps, 'machineKind'> & { read
         </p>
       )}
       <section class="card">
-        <h2>Slow requests</h2>
+        <h2>Slow requests{total.slow.length > slowShown && `, the last ${slowShown}`}</h2>
         <SlowRequests requests={total.slow.slice(0, slowShown)} />
       </section>
       <section class="card tables">

@@ -55,6 +55,16 @@ t.test('JSON with line breaks of its own, and any other text, is edited as it is
   t.same(['{"a":1}', '[]', 'a', '21', ''].map(isJson), [true, true, false, false, false])
 })
 
+t.test('a line end that the editor does not show stays, whatever the edit is', async t => {
+  for (const end of ['\n', '\r\n']) {
+    for (const stored of ['5', 'true', 'null', '"a"', '{"a":1}', '[]']) {
+      const { shown, toStored } = editText(stored + end)
+      t.equal(toStored(shown), stored + end)
+      for (const edited of ['6', '6\n']) t.equal(toStored(edited), `6${end}`)
+    }
+  }
+})
+
 t.test('a text keeps its byte order mark', async t => {
   const bytes = new TextEncoder().encode('\ufeff{"a":1}')
   t.same(new TextEncoder().encode(editText(textOrNull(bytes)!).shown), bytes)

@@ -2,7 +2,7 @@
 import { hostname } from 'node:os'
 import { t } from 'tap'
 import { connect } from '../../../lib/client/client.ts'
-import { loadQueues } from '../../../lib/console/locks/lock-queues.ts'
+import { loadQueues, queuesMax } from '../../../lib/console/locks/lock-queues.ts'
 import { startClients } from '../../helpers/client/single-node-store.ts'
 
 t.test('each namespace has its own locks, semaphores and elections', async t => {
@@ -28,4 +28,15 @@ t.test('each namespace has its own locks, semaphores and elections', async t => 
   for (const each of held) await each.release()
   await (await second).release()
   t.same(await shown('team-a/'), [])
+
+  const keys = (length: number, keyOf: (at: number) => string) =>
+    Promise.all(Array.from({ length }, (_, at) => team.put(keyOf(10_000 + at), '')))
+  await keys(queuesMax + 1, at => `\0election\0e${at}\0a`)
+  await keys(queuesMax + 1, at => `\0lock\0crowded\0${at}`)
+  await keys(1, at => `\0lock\0last\0${at}`)
+  t.strictSame(
+    (await shown('team-a/')).slice(queuesMax),
+    [`lock crowded 1 ${queuesMax}`, 'lock last 1 0'],
+    'neither another kind nor a long queue hides a lock'
+  )
 })

@@ -1,7 +1,7 @@
 // Starts a headless browser and opens pages in it.
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -9,6 +9,7 @@ import { delimiter, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Test } from 'tap'
 import { WebSocket } from 'ws'
+import type { TlsFiles } from '../../../lib/network/tls/files.ts'
 
 const names = ['chromium', 'chromium-browser', 'google-chrome']
 const directories = (process.env['PATH'] ?? '').split(delimiter)
@@ -18,6 +19,11 @@ export const chromiumFile: string | null =
   process.env['CHROMIUM'] ??
   names.flatMap(name => directories.map(directory => join(directory, name))).find(file => existsSync(file)) ??
   null
+
+/** Whether the programs are installed that give Chromium a certificate. */
+export const canImportCertificates = ['openssl', 'certutil', 'pk12util'].every(name =>
+  directories.some(directory => existsSync(join(directory, name)))
+)
 
 /** Serves one page with one script, and receives the JSON values that the script posts to `/told`. */
 export class PageServer {
@@ -93,8 +99,15 @@ export class OpenedPage {
     })
   }
 
-  static async open(t: Test, file: string, url: string, flags: readonly string[] = []): Promise<OpenedPage> {
-    const child = launch(t, file, [...flags, '--remote-debugging-port=0', 'about:blank'])
+  /** @param certificate - The files of a client certificate, which the browser presents, and of a CA that it trusts. */
+  static async open(
+    t: Test,
+    file: string,
+    url: string,
+    flags: readonly string[] = [],
+    certificate?: TlsFiles
+  ): Promise<OpenedPage> {
+    const child = launch(t, file, [...flags, '--remote-debugging-port=0', 'about:blank'], certificate)
     const address = await new Promise<string>(resolve => {
       let text = ''
       child.stderr!.on('data', (part: Buffer) => {
@@ -192,10 +205,23 @@ export function openPage(t: Test, file: string, url: string): void {
   launch(t, file, [url])
 }
 
+/** Chromium keeps certificates in the home directory, and would ask which one to present. */
+function importCertificate(home: string, { cert, key, ca }: TlsFiles): void {
+  const [database, bundle] = [join(home, '.pki', 'nssdb'), join(home, 'client.p12')]
+  for (const directory of [database, join(home, 'Default')]) mkdirSync(directory, { recursive: true })
+  execFileSync('openssl', ['pkcs12', '-export', '-in', cert, '-inkey', key, '-out', bundle, '-passout', 'pass:'])
+  execFileSync('certutil', ['-d', `sql:${database}`, '-N', '--empty-password'])
+  execFileSync('certutil', ['-d', `sql:${database}`, '-A', '-n', 'ca', '-t', 'C,,', '-i', ca])
+  execFileSync('pk12util', ['-d', `sql:${database}`, '-i', bundle, '-W', ''], { stdio: 'pipe' })
+  const exceptions = { auto_select_certificate: { '*,*': { setting: { filters: [{}] } } } }
+  writeFileSync(join(home, 'Default', 'Preferences'), JSON.stringify({ profile: { content_settings: { exceptions } } }))
+}
+
 /** Starts the browser without its own background requests. */
-function launch(t: Test, file: string, more: readonly string[]): ChildProcess {
+function launch(t: Test, file: string, more: readonly string[], certificate?: TlsFiles): ChildProcess {
   const profile = mkdtempSync(join(tmpdir(), 'stretto-browser-'))
   t.teardown(() => rmSync(profile, { recursive: true, force: true }))
+  if (certificate !== undefined) importCertificate(profile, certificate)
   const quiet = ['--disable-background-networking', '--disable-component-update', '--disable-sync', '--no-first-run']
   // As root, Chromium starts only without its sandbox.
   const sandbox = process.getuid?.() === 0 ? ['--no-sandbox'] : []
@@ -203,6 +229,7 @@ function launch(t: Test, file: string, more: readonly string[]): ChildProcess {
   // A group of its own: the browser is many processes.
   const child: ChildProcess = spawn(file, [...args, ...more], {
     stdio: ['ignore', 'ignore', 'pipe'],
+    env: { ...process.env, ...(certificate !== undefined && { HOME: profile }) },
     detached: true
   })
   child.stderr!.resume()

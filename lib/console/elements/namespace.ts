@@ -1,0 +1,14 @@
+// The namespace whose locks or queues a view shows.
+import { useEffect, useState } from 'preact/hooks'
+import { displayKey, fromPath, splitPath } from '../keys/key-path.ts'
+
+/** The namespace that the user has typed, or else that of the address (`NAMESPACE/…`), or else the first offered. */
+export function useNamespace(path: string, offered: readonly string[]): readonly [string, (typed: string) => void] {
+  const [typed, setTyped] = useState<string | null>(null)
+  useEffect(() => () => setTyped(null), [path])
+  return [typed ?? (path === '' ? (offered[0] ?? '') : displayKey(fromPath(splitPath(path)[0]))), setTyped]
+}
+
+export function placeText(namespace: string): string {
+  return namespace === '' ? 'outside of namespaces' : `in ${namespace}`
+}
