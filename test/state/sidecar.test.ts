@@ -2,10 +2,16 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import fc from 'fast-check'
 import { t } from 'tap'
-import { fromHex, readU16, toHex, writeU16, writeU32, writeU64 } from '../../lib/base/bytes.ts'
+import { fromHex, readU16, readU32, toHex, writeU16, writeU32, writeU64 } from '../../lib/base/bytes.ts'
 import { cancelWindow, Session } from '../../lib/state/session.ts'
 import { sessionId } from '../../lib/state/session-table.ts'
-import { decodeSidecar, describeSidecar, encodeSidecar, type Sidecar } from '../../lib/state/sidecar.ts'
+import {
+  decodeSidecar,
+  describeSidecar,
+  encodeSidecar,
+  machineVersionIn,
+  type Sidecar
+} from '../../lib/state/sidecar.ts'
 import { sessionOf, textBytes } from '../helpers/machine/machine-harness.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 300)
@@ -86,6 +92,25 @@ t.test('format 1 is read as a state with an unknown hash', async t => {
   for (let length = 0; length < bytes.length; length++) {
     if (decodeSidecar(bytes.subarray(0, length)) !== null) t.fail(`cut to ${length} bytes`)
   }
+})
+
+t.test('a sidecar after the switch has format 4, and a version that 0.14.0 does not support', async t => {
+  const basis = textBytes('{"offsetMs":1893456000000,"seed":"0123456789abcdef0123456789abcdef","earliestMs":7}')
+  const bytes = encodeSidecar({ ...sample(), settings: new Map([['basis', basis]]) })
+  const goldenSwitched = new URL('golden/sidecar.v4.txt', import.meta.url)
+  if (process.env['UPDATE'] !== undefined) writeFileSync(goldenSwitched, `${toHex(bytes).replace(/.{64}/g, '$&\n')}\n`)
+  t.equal(toHex(bytes), readFileSync(goldenSwitched, 'utf8').replace(/\s/g, ''))
+  t.strictSame([readU16(bytes, 0), readU32(bytes, 4)], [4, 1_003])
+  t.strictSame([machineVersionIn(bytes), decodeSidecar(bytes)!.machineVersion], [3, 3])
+  writeU32(bytes, 4, 3)
+  t.equal(decodeSidecar(bytes), null, 'its version must name the switch')
+
+  const [user] = sample().sessions
+  user!.changeUser(7, 1)
+  const withoutBasis = encodeSidecar({ ...sample(), machineVersion: 1_003, sessions: [user!] })
+  t.equal(decodeSidecar(withoutBasis)!.machineVersion, 1_003, 'a machine with files of its own may have this version')
+  writeU16(withoutBasis, 0, 4)
+  t.equal(decodeSidecar(withoutBasis), null, 'format 4 needs a basis')
 })
 
 t.test('the users of sessions are stored in format 3', async t => {

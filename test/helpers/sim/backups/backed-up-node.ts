@@ -22,6 +22,7 @@ import { keyValueMachines, type SimMachine } from '../../../../lib/sim/node/mach
 import { usualNodeOptions } from '../../../../lib/sim/node/sim-node.ts'
 import { ProcessRun, type Scheduler } from '../../../../lib/sim/world/scheduler.ts'
 import type { ScanPage } from '../../../../lib/state/state-machine.ts'
+import { storedVersionOf } from '../../../../lib/state/switch.ts'
 import type { BackupKeys, FillRandom } from '../../../../lib/storage/backup/encryption.ts'
 import { Tally } from '../../machine/counting-machine.ts'
 import { memoryMachines } from '../memory-machines.ts'
@@ -182,7 +183,11 @@ export class BackedUpNode {
     const origin: ColdStart = new ColdStart({
       env,
       store: withEncryption(bucket.connect(env, halt), keys, fillRandom),
-      options: { id, restoreFromBackup: true },
+      options: {
+        id,
+        restoreFromBackup: true,
+        ...(this.#shared.machine === 'application' && { machineVersionMax: storedVersionOf(1, true) })
+      },
       pace,
       wallTime,
       halt,
