@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
-import type { CommandContext } from '../../lib/state/application/command-execution.ts'
+import type { CommandContext } from '../../lib/state/application/command-context.ts'
 import { switchVersion } from '../../lib/state/switch.ts'
 import { basisRecord, versionRecord } from '../../lib/state/system-records.ts'
 import { commandProposal, MachineLog, Replica, sessionOf, Tally } from '../helpers/machine/machine-harness.ts'
