@@ -80,5 +80,5 @@ t.test('a client opens no link to a party without the secret', async t => {
     t.match(seen, { isOpen: false, closed: { fault: 'refused', reason: /its proof is wrong/ } })
   }
   t.match(dial({ subprotocol: 'stretto.v1' }).seen, { isOpen: false, closed: { fault: 'refused' } })
-  t.ok(dial({ subprotocol: 'stretto.v1', verifiesNode: false }).seen.isOpen, 'unless it allows earlier releases')
+  t.ok(dial({ subprotocol: 'stretto.v1', verifiesNode: false }).seen.isOpen, 'unless it does not verify nodes')
 })
