@@ -13,10 +13,10 @@ t.test('the actions of the console', { skip }, async t => {
   const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/`)
   await page.shows('Members')
   const open = (path: string): Promise<unknown> => page.evaluate(`location.hash = '#/${path}'`)
-  const questions = (): Promise<string[]> =>
+  const questions = (count = 1): Promise<string[]> =>
     until('a question', async () => {
       const asked = (await page.evaluate('questions')) as string[]
-      return asked.length > 0 && asked
+      return asked.length >= count && asked
     })
   const stored = (key: string, value: string) =>
     until(`the value of ${key}`, async () => {
@@ -140,7 +140,7 @@ t.test('the actions of the console', { skip }, async t => {
     await page.answer(true)
     await page.evaluate('prompt = text => (questions.push(text), null)')
     await page.click('Save')
-    t.match(await questions(), [/Create it again/, /had an expiry/])
+    t.match(await questions(2), [/Create it again/, /had an expiry/])
     await page.answer('10m')
     await page.click('Save')
     t.equal((await db.leases.ttl((await stored('session', '{"a":2}\n')).leaseId))?.ttl, 600_000)

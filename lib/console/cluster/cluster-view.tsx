@@ -112,6 +112,7 @@ function Member({ state: { member, status, isReachable, level, text }, replaces,
           <li>{formatSize(status.rssBytes)} memory</li>
           <li>{formatSize(status.logBytes + status.stateBytes)} data</li>
           <li>{formatSize(status.freeBytes)} free</li>
+          {status.failedSave && <li class="warn">{status.failedSave}</li>}
         </ul>
       )}
       {change !== null && (

@@ -166,6 +166,7 @@ function stateOf(
     if (status.space !== 'ample')
       return found(status.space === 'low' ? 'warn' : 'bad', `${formatSize(status.freeBytes)} of disk space left`)
     if (!status.ready) return found('warn', status.reasons[0] ?? 'not ready')
+    if (status.failedSave) return found('warn', 'cannot save its state')
     if (status.health.unfit !== null) return found('warn', status.health.unfit)
   }
   if (lacks !== null && lacks > lackMax) return found('warn', `${formatNumber(lacks)} entries behind`)
