@@ -25,7 +25,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
   const [selected, setSelected] = useState<number | null>(null)
   const toggle = (revision: number): void => setSelected(selected === revision ? null : revision)
   const { act, fault } = useAction()
-  // The next poll reloads the list after a write. A load that began again at each write would never end for a busy key.
+  // The next poll reloads the list after a write. A load that restarted at each write would never end for a busy key.
   const loaded = useRef<Promise<readonly Change<Uint8Array>[]> | null>(null)
   useEffect(() => void (loaded.current = null), [present, isOpen])
   const read = async (signal: AbortSignal): Promise<readonly Change<Uint8Array>[]> => {

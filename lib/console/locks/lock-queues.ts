@@ -14,7 +14,7 @@ interface ShownQueue {
   readonly waiting: readonly Contender[]
 }
 
-/** Of each kind. */
+/** This many locks are shown, and as many semaphores and elections. */
 export const queuesMax = 1_000
 /** The remaining time is shown for this many holders of each kind. */
 const remainingMax = 100

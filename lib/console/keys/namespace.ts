@@ -1,6 +1,6 @@
 // The namespace whose locks or queues a view shows.
 import { useEffect, useState } from 'preact/hooks'
-import { displayKey, fromPath, splitPath } from '../keys/key-path.ts'
+import { displayKey, fromPath, splitPath } from './key-path.ts'
 
 /** The namespace that the user has typed, or else that of the address (`NAMESPACE/…`), or else the first offered. */
 export function useNamespace(path: string, offered: readonly string[]): readonly [string, (typed: string) => void] {
