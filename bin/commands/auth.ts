@@ -15,8 +15,8 @@ const actions: Actions<ClientOptions> = {
     meaning: 'every request needs a login'
   }),
   disable: switchTo('disabled', {
-    summary: 'allow every request without a login',
-    meaning: 'every request is allowed'
+    summary: 'give full access to admitted clients without a login; logins keep their roles',
+    meaning: 'admitted clients without a login have full access'
   }),
   status: {
     takes: '',

@@ -239,7 +239,9 @@ t.test('a dead node stays unreachable through a change of leader', options, asyn
 
 t.test('the console warns of an open node, and asks for a login at a closed one', options, async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
-  await cluster.client().auth.addUser('ada', 'a long password')
+  const { auth } = cluster.client()
+  await auth.addUser('ada', 'a long password')
+  await auth.grantRole('ada', 'root')
   const address = cluster.address('n1')
   const restart = async (...args: string[]): Promise<void> => {
     await cluster.node('n1').stop()
@@ -269,6 +271,8 @@ t.test('the console warns of an open node, and asks for a login at a closed one'
   await db.auth.addUser('root', 'a long password')
   await db.auth.grantRole('root', 'root')
   await db.auth.enable()
+  await db.auth.revokeRole('ada', 'root')
+  await page.evaluate('location.reload()')
   await page.click('Collections')
   await page.click('Indexes of t/*/')
   await page.click('title')

@@ -1,7 +1,7 @@
 // Decides whether a client has proved without a login that it belongs to the cluster: by a certificate of the CA, or by
 // the peer secret. With `--require-auth`, any other client needs a login.
 //
-// This is only the gate. What an admitted client may do is up to users and roles, if they are enabled.
+// This is only the gate. What an admitted client may do is up to users and roles.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'

@@ -68,6 +68,11 @@ class AuthHarness extends Harness {
     return { root: { user: ids[0]!, credential: ids[0]! }, eve: { user: ids[1]!, credential: ids[1]! } }
   }
 
+  /** The code with which a leader refuses to propose the command; null if it proposes it. */
+  refusalOf(command: Command, caller: Caller | null, isCaughtUp = true): string | null {
+    return this.machine.check(this.records.commands([command]).commands, 1, caller, 1000, isCaughtUp)?.code ?? null
+  }
+
   async read(caller: Caller | null, ...requests: readonly ReadRequest[]): Promise<readonly MsgpackValue[]> {
     const question = pack(requests.map(packReadRequest))
     const answer = await promised<Uint8Array>(done => this.machine.query(question, done, 1000, caller))
@@ -93,6 +98,28 @@ t.test(
     await harness.close()
   }
 )
+
+t.test('while users are disabled, only the leader checks a command, and replicas apply every record', async t => {
+  const harness = await newBed()
+  const { root, eve } = await harness.enable()
+  const [own, foreign, disable] = [put('a/x', '1'), put('b/x', '1'), auth({ verb: 'disable' })]
+  t.equal(harness.refusalOf(foreign, eve), null, 'with users, the replicas check it')
+  t.equal(harness.refusalOf(foreign, eve, false), 'UNAVAILABLE', 'the last leader may have disabled them')
+  t.equal(harness.refusalOf(own, eve, false), null)
+  t.equal(harness.refusalOf(disable, root), null)
+  t.equal(harness.refusalOf(foreign, eve), 'PERMISSION_DENIED', 'it would follow the command that disables them')
+
+  await harness.run([disable], { caller: root })
+  t.strictSame(
+    [eve, { ...eve, credential: 99 }, root, null].map(caller => harness.refusalOf(foreign, caller)),
+    ['PERMISSION_DENIED', 'UNAUTHENTICATED', null, null]
+  )
+  t.equal(harness.refusalOf(own, eve), null)
+  t.equal(harness.refusalOf(own, eve, false), 'UNAVAILABLE', 'the last leader may have revoked her role')
+  t.same(await harness.run([foreign], { caller: eve }), [[0, null]], 'the log of an earlier release replays as it did')
+  t.ok(harness.machine.mayReadAllAnswers(eve, 1000))
+  await harness.close()
+})
 
 t.test('a command is checked with the rights at its position in the log', async t => {
   const harness = await newBed()
