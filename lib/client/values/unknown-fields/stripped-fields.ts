@@ -22,7 +22,7 @@ export interface StrippedField extends StoredField {
   readonly kind: 'missing' | 'converted' | 'unmatched' | 'surplus'
 }
 
-/** A quick test for each read: false if the schema has stripped nothing from `stored` to get `known`. */
+/** A quick test: false if the schema has stripped nothing from `stored` to get `known`. */
 export function hasStrippedFields(stored: unknown, known: unknown): boolean {
   if (!hasFields(stored)) return false
   if (!hasFields(known)) return true
