@@ -9,6 +9,8 @@ import type { MetadataSlots } from '../../storage/log/metadata/format.ts'
 export interface DataDirectory {
   /** Creates the directory durably; no error if it exists. Must complete before any other call. */
   prepare(done: Done): void
+  /** Keeps other processes out, beside the lock of the log. Resolves with the function that lets them in again. */
+  lock?(): Promise<() => void>
   /** The database of the log, not yet open. */
   log(): Level
   /** Runs `openLog`. Rejects if the database would delete data, or has skipped some. Absent if it never does. */
