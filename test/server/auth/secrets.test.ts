@@ -13,9 +13,9 @@ t.test('the queue has all its room again, however earlier logins have ended', as
     const outcomes = Array.from({ length: 260 }, () => call().catch(({ code }: StrettoError) => code))
     return (await Promise.all(outcomes)).filter(outcome => outcome !== 'OVERLOADED').length
   }
-  for (const password of ['right', 'wrong', 'fails', 'right']) {
+  for (const [round, password] of ['right', 'wrong', 'fails', 'right'].entries()) {
     t.equal(await countAdmitted(() => secrets.verify('user', password, hash)), 256)
-    t.equal(await countAdmitted(() => secrets.verify('nobody', password, null)), 256)
+    t.equal(await countAdmitted(() => secrets.verify(`nobody ${round}`, password, null)), 256)
     t.equal(await countAdmitted(() => secrets.hashPassword(password)), 256)
   }
 })
