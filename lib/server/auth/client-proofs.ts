@@ -30,6 +30,8 @@ interface ClientProofsParts {
   readonly env: Pick<Env, 'after' | 'random'>
   readonly options: ServerOptions
   readonly audit: Pick<Audit, 'refused'>
+  /** Whether all clients share one token, which no other proof replaces. */
+  readonly needsToken?: () => boolean
 }
 
 /** What a proof depends on: an HTTP request, or a call of etcd's API. */
@@ -42,6 +44,12 @@ export type AcceptClient = (link: Link, unproven: StrettoError | null) => LinkHa
 const proofMsMax = 5_000
 
 const stranger = refusal('show a client certificate, the peer secret or a login')
+
+const tokenMissing = new StrettoError(
+  'UNAUTHENTICATED',
+  'this node requires authentication: give the client the `token` of the cluster',
+  { fate: 'not-applied' }
+)
 
 export const noUsers = refusal('its cluster has no users, so show a client certificate or the peer secret')
 
@@ -141,7 +149,7 @@ export class ClientProofs {
 
   #refusal(hasCertificate: boolean, verdict: ProofVerdict | null): StrettoError | null {
     if (!this.#parts.options.requireAuth || hasCertificate) return null
-    if (verdict === null) return stranger
+    if (verdict === null) return this.#parts.needsToken?.() === true ? tokenMissing : stranger
     return 'mac' in verdict ? null : refusal(verdict.fault)
   }
 }
