@@ -59,9 +59,10 @@ export class JsonFallback {
     if (this.#isSwitched || form === undefined) return undefined
     return {
       isUncertain: () => !this.#isSwitched,
-      next: ({ status, answer }) => {
-        if (status === 0 || answer !== null) this.#isSwitched = true
-        return status === numberOfCode('BAD_REQUEST') && answer === null ? this.#fallBack(form) : null
+      next: ({ status, answer, answerTooLarge }) => {
+        if (status === 0 || answer !== null || answerTooLarge) this.#isSwitched = true
+        else if (status === numberOfCode('BAD_REQUEST')) return this.#fallBack(form)
+        return null
       }
     }
   }
