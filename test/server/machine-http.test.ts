@@ -81,7 +81,7 @@ t.test('a refusal has its code and data, and commands and denials are audited', 
   t.equal((await send('query/sum', '', { authorization: 'Bearer wrong' })).status, 401)
   t.match(audited, [
     { action: 'command', refused: null },
-    { refused: 'CONDITION_FAILED' },
+    { refused: 'CONDITION_FAILED', refusal: 'TOO_LOW' },
     { refused: 'UNAUTHENTICATED' }
   ])
   t.equal(audited.length, 3)
