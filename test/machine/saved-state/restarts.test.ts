@@ -64,7 +64,8 @@ void t.test('a machine with restarts, snapshots and restores answers exactly as 
 
 /** JSON changes this initial state, which 0.14.0 accepts. */
 function theatre(): JsonMachine {
-  let state = { rows: Array<{ sold: number }>(2).fill({ sold: 0 }), opensAt: new Date(0) }
+  const row = { sold: 0 }
+  let state = { rows: [row, row], opensAt: new Date(0) }
   return {
     apply(isSale: boolean) {
       if (!isSale) throw new Error('refused')
