@@ -8,7 +8,7 @@ import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints
 
 /** The options of a node that wants to take a backup over. */
 export interface Claimant extends PeerSecrets, MachineMark {
-  /** The highest version of an application's own state machine, as a head would name it. Absent for the key-value store. */
+  /** The highest version of an application's machine, as a head would name it. Absent for the key-value store. */
   readonly machineVersionMax?: number
   /** The id of an owner whose backup the node may take over without its peer secret. */
   readonly replaceCluster?: string | null
