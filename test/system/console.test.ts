@@ -272,7 +272,6 @@ t.test('the console warns of an open node, and asks for a login at a closed one'
   await db.auth.grantRole('root', 'root')
   await db.auth.enable()
   await db.auth.revokeRole('ada', 'root')
-  await page.evaluate('location.reload()')
   await page.click('Collections')
   await page.click('Indexes of t/*/')
   await page.click('title')
