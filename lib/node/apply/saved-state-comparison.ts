@@ -7,6 +7,7 @@
 // again. A `load` may change a state without being wrong, as by filling in a default. So such a state is left out until
 // all voters have had the same digest again.
 import { readU32, readU64, writeU32, writeU64 } from '../../base/bytes.ts'
+import type { Cancel } from '../../base/env.ts'
 import { votersOf } from '../../raft/membership.ts'
 import { type Index, type MemberKey, nodeIdOf } from '../../raft/types.ts'
 import { compareHashes, type StateHashVote } from '../../state/divergence.ts'
@@ -17,7 +18,7 @@ import { differenceText } from '../status.ts'
 import { routine } from '../warning.ts'
 
 interface SavedStateComparisonParts
-  extends Pick<NodeContext, 'env' | 'run' | 'raft' | 'machine' | 'transport' | 'clusterTime' | 'limits' | 'warn'> {
+  extends Pick<NodeContext, 'env' | 'raft' | 'machine' | 'transport' | 'clusterTime' | 'limits' | 'warn'> {
   readonly upgrade: Pick<VersionUpgrade, 'supportsVersion'>
 }
 
@@ -42,10 +43,9 @@ export class SavedStateComparison {
   readonly differing = new Set<MemberKey>()
   /** Null unless the states have differed without a majority. */
   conflict: Conflict | null = null
-  /** This member has sent its digest, and waits for those of the others. */
-  isWaiting = false
   readonly #parts: SavedStateComparisonParts
   readonly #reports = new Map<MemberKey, DigestReport>()
+  #timer: Cancel | null = null
   #interval = -1
   #hasExecuted = false
   #hasCompared = false
@@ -60,6 +60,15 @@ export class SavedStateComparison {
     return this.#isEnabled && !this.#hasCompared
   }
 
+  /** This member has sent its digest, and waits for those of the others. */
+  get isWaiting(): boolean {
+    return this.#timer !== null
+  }
+
+  stop(): void {
+    this.#timer?.()
+  }
+
   /** Nodes of 0.14.0 do not know these reports, and may be members until the switch. */
   get #isEnabled(): boolean {
     const { machine, raft } = this.#parts
@@ -68,7 +77,7 @@ export class SavedStateComparison {
 
   /** Call it while the state is that of the hash record at `index`, whose timestamp is `time`. */
   onHashRecord(index: Index, time: number): void {
-    const { env, run, raft, machine, transport, clusterTime, limits, upgrade } = this.#parts
+    const { env, raft, machine, transport, clusterTime, limits, upgrade } = this.#parts
     const previous = this.#interval
     this.#interval = Math.floor(time / limits.hashAfterMs)
     this.#hasExecuted ||= machine.hash.records > 0
@@ -81,9 +90,8 @@ export class SavedStateComparison {
       if (key !== self && upgrade.supportsVersion(key))
         transport.ask(key, { topic: 'digest', bytes: encode(own) }, () => {})
     const coversRun = this.#hasExecuted
-    this.isWaiting = true
-    const compare = run.whileRunning(() => this.#compare(own, coversRun))
-    env.after(waitShare * limits.hashAfterMs, compare)
+    this.#timer?.()
+    this.#timer = env.after(waitShare * limits.hashAfterMs, () => this.#compare(own, coversRun))
   }
 
   onPeerReport(from: MemberKey, bytes: Uint8Array): void {
@@ -97,8 +105,8 @@ export class SavedStateComparison {
     const { self, membership } = raft.status
     const { index } = own
     const reports = new Map([...this.#reports].filter(([, report]) => report.index === index)).set(self, own)
-    for (const key of reports.keys()) this.#reports.delete(key)
-    this.isWaiting = false
+    for (const [key, report] of this.#reports) if (report.index <= index) this.#reports.delete(key)
+    this.#timer = null
     // After its start, a member does not know at which record the interval has begun, and may hash alone.
     if (reports.size < 2) return
     this.#hasCompared ||= coversRun
