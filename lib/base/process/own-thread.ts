@@ -33,7 +33,9 @@ export class OwnThread<Sent, Received> {
   /** @throws if this runtime cannot start a thread, or is not permitted to */
   constructor({ code, data, variables, receive, transferList = [], resourceLimits = {} }: OwnThreadParts<Received>) {
     const { port1: port, port2: otherEnd } = new MessageChannel()
-    const all = { ...process.env, ...variables, NODE_OPTIONS: undefined, WATCH_REPORT_DEPENDENCIES: undefined }
+    // The permission model does not apply to the thread, which must still run no program that the process may not.
+    const path = !(process.permission?.has('child') ?? true) && { PATH: '/dev/null' }
+    const all = { ...process.env, ...variables, ...path, NODE_OPTIONS: undefined, WATCH_REPORT_DEPENDENCIES: undefined }
     this.#worker = new Worker(code, {
       eval: true,
       execArgv: [],

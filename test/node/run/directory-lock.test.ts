@@ -47,3 +47,10 @@ t.test('a node starts where the program is missing', { skip }, async t => {
   await start(t, dataDir).finally(() => (process.env['PATH'] = path))
   t.ok(isFree(dataDir))
 })
+
+t.test('the program does not run in a process that may start none', { skip }, async t => {
+  const dataDir = t.testdir({ log: {} })
+  Object.assign(process, { permission: { has: (scope: string) => scope !== 'child' } })
+  const locking = withLock(dataDir, async () => isFree(dataDir))
+  t.ok(await locking.finally(() => Reflect.deleteProperty(process, 'permission')))
+})
