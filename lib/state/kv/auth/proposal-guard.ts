@@ -9,7 +9,7 @@ import { commandRefusal } from '../commands/command-table.ts'
 import type { StateTable } from '../table/state-table.ts'
 import { firstRefusal, refusalError } from './refusals.ts'
 
-/** Returns the error for a record that must not be proposed, or null. The last arguments are those of `check`. */
+/** Returns the error for a record that must not be proposed, or null. `time` is cluster time in milliseconds. */
 export type ProposalGuard = (
   commands: readonly Command[],
   caller: Caller,

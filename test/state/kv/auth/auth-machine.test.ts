@@ -70,7 +70,8 @@ class AuthHarness extends Harness {
 
   /** The code with which a leader refuses to propose the command; null if it proposes it. */
   refusalOf(command: Command, caller: Caller | null, isCaughtUp = true): string | null {
-    return this.machine.check(this.records.commands([command]).commands, 1, caller, 1000, isCaughtUp)?.code ?? null
+    const { commands } = this.records.commands([command])
+    return this.machine[isCaughtUp ? 'check' : 'checkWhileBehind'](commands, 1, caller, 1000)?.code ?? null
   }
 
   async read(caller: Caller | null, ...requests: readonly ReadRequest[]): Promise<readonly MsgpackValue[]> {
