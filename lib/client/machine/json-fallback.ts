@@ -8,19 +8,15 @@ import type { Env } from '../../base/env.ts'
 import { numberOfCode, type StrettoError } from '../../base/errors/errors.ts'
 import type { Trial } from '../write/write-batch.ts'
 
-/** The other form of a request. */
-export interface JsonForm {
-  readonly preservesValue: boolean
-  /** Returns an error if JSON cannot carry the value. */
-  readonly encode: () => Uint8Array | StrettoError
-}
+/** Returns the other form of a request, or an error if JSON cannot carry its value. */
+export type JsonForm = () => Uint8Array | StrettoError
 
 /** It travels beside the bytes, so that it also passes through a `ByteClient` of the application. */
 type RequestBytes = Uint8Array & { jsonForm?: JsonForm }
 
 /** Changes and returns `bytes`. */
-export function withJsonForm(bytes: RequestBytes, form: JsonForm): Uint8Array {
-  bytes.jsonForm = form
+export function withJsonForm(bytes: RequestBytes, form: JsonForm | undefined): Uint8Array {
+  if (form !== undefined) bytes.jsonForm = form
   return bytes
 }
 
@@ -28,8 +24,14 @@ export function jsonFormOf(request: unknown): JsonForm | undefined {
   return (request as RequestBytes | undefined)?.jsonForm
 }
 
-/** For this long after the switch, results can still be JSON. */
-const jsonMs = 2_000
+/** Returns the JSON of a request of `jsonClient`, if it has any; otherwise the request itself. */
+export function preferJson<Request>(request: Request): Request | Uint8Array {
+  const json = jsonFormOf(request)?.()
+  return isBytes(json) ? json : request
+}
+
+/** For this long after the switch, messages can still be JSON. It exceeds a commit, so that trials do not pile up. */
+const jsonMs = 500
 /** The errors of `JSON.parse` in V8 and in JavaScriptCore. */
 const unreadPattern = /^(?:Unexpected|JSON Parse error: Unrecognized) token '\ufffd'/
 
@@ -44,11 +46,9 @@ export class JsonFallback {
     this.#env = env
   }
 
-  /** Returns the JSON to send in place of a value that would probably be refused; otherwise null. */
-  shortcut(form: JsonForm | undefined): Uint8Array | null {
-    if (this.#isSwitched || form?.preservesValue !== true || this.#env.now() >= this.#jsonUntil) return null
-    const json = form.encode()
-    return isBytes(json) ? json : null
+  /** Returns the request to send: its JSON, if its value would probably be refused. */
+  shortcut<Request>(request: Request): Request | Uint8Array {
+    return this.#isSwitched || this.#env.now() >= this.#jsonUntil ? request : preferJson(request)
   }
 
   /**
@@ -77,6 +77,6 @@ export class JsonFallback {
 
   #fallBack(form: JsonForm): Uint8Array | StrettoError {
     this.#jsonUntil = this.#env.now() + jsonMs
-    return form.encode()
+    return form()
   }
 }
