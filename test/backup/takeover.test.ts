@@ -69,7 +69,8 @@ for (const ephemeral of [true, false]) {
 t.test('a new container replaces a cluster whose secret is lost', async t => {
   const { id, start, serve } = await afterProduction(t, true)
   await t.rejects(start('new', { replaceCluster: 'n1' }), { message: "`replaceCluster` 'n1' is not a cluster id" })
-  await t.rejects(start('new', { replaceCluster: id, backupTo: undefined }), { message: 'requires `backupTo`' })
+  const withoutBackup = { replaceCluster: id, backupTo: undefined, ephemeral: false }
+  await t.rejects(start('new', withoutBackup), { message: 'requires `backupTo`' })
   t.equal((await serve('new', { ...foreign, replaceCluster: id })).runs, 2)
 })
 

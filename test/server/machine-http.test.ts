@@ -98,7 +98,7 @@ t.test('each mistake has its status', async t => {
     [400, /invalid consistency/, 'query/sum?consistency=session'],
     [400, /has no command/, 'call/cancel', '{}', admin],
     [400, /has no query/, 'query/rows', '{"name":"sums"}', admin],
-    [403, /adminToken/, 'calls/v1/call/pay'],
+    [404, /unknown path/, 'calls/v1/call/pay'],
     [405, /use POST/, 'call/nothing', '', {}, 'GET'],
     [413, /larger than/, 'call/pay', ' '.repeat(2 ** 20 + 1)],
     [415, /gzip/, 'call/pay', five, { 'content-encoding': 'gzip' }]
