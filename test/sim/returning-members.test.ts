@@ -80,6 +80,16 @@ for (const command of ['promote', 'replaceMember'] as const) {
   })
 }
 
+t.test('a plan counts only the voters that have replied to a new leader', async t => {
+  const { site, nodes } = await grown(3, 3)
+  await site.call(nodes[0], db => db.cluster.transferLeader('n1'))
+  const planAt = (id: string) =>
+    site.call(nodes[0], db => db.cluster.transferLeader(id).then(() => db.cluster.plan({ remove: 'n1' })))
+  t.match(await planAt('n2'), { refused: null, toleratesNow: 1 })
+  site.wipe(nodes[2])
+  t.match(await planAt('n1'), { refused: /n3 not reachable/, toleratesNow: 0 })
+})
+
 const shortage = 'this node needs a snapshot of its leader, and 1 MiB of free disk space for it'
 
 for (const absence of ['stopped', 'cut off'] as const) {
