@@ -133,6 +133,15 @@ t.test('the loss of its last role ends the watches of a login, and leaves it no 
   t.has(await loadAccess(page), { isAdmin: false, readable: [] })
 })
 
+t.test('a program that adds its own user learns how that user gets its first role', async t => {
+  const { db, client } = await clusterOf(t, {})
+  const own = client({ user: 'root', password: 'a password' })
+  await own.auth.addUser('root', 'a password')
+  await t.rejects(own.auth.grantRole('root', 'root'), { code: denied, message: /grant it one without a login/ })
+  await db.auth.grantRole('root', 'root')
+  await t.resolves(own.auth.enable())
+})
+
 t.test('the stream of an etcd client ends with its token', async t => {
   const { db, address, token } = await clusterOf(t, { peerSecret, requireAuth: true })
   const socket = new WebSocket(`ws://${address}/v3/watch`, { headers: { authorization: token } })

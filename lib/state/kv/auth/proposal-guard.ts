@@ -35,6 +35,11 @@ export function guardProposals(table: StateTable): ProposalGuard {
     const rights = auth.rightsOf(caller, time)
     const refusal = firstRefusal(commands, command => commandRefusal(rights, command, table))
     if (refusal === null) return null
-    return isCaughtUp ? refusalError(rights, refusal) : usersOutdated
+    if (!isCaughtUp) return usersOutdated
+    const lacksFirstRole = !auth.enabled && rights.user !== null && rights.roles.length === 0
+    return refusalError(
+      rights,
+      lacksFirstRole ? `${refusal}; it has no role, so grant it one without a login` : refusal
+    )
   }
 }
