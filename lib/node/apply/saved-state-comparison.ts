@@ -5,7 +5,7 @@
 //
 // A difference is reported, and replaces no state: the cause is in the application, and would make the new state differ
 // again. A `load` may change a state without being wrong, as by filling in a default. So such a state is left out until
-// all voters have had the same digest again.
+// all members have had the same digest again.
 import { readU32, readU64, writeU32, writeU64 } from '../../base/bytes.ts'
 import type { Cancel } from '../../base/env.ts'
 import { votersOf } from '../../raft/membership.ts'
@@ -35,7 +35,7 @@ const waitShare = 0.2
 const causeText =
   'although the results are the same: `apply` or `save` is not deterministic, or a rule was changed without a check of the machine version'
 const changedText =
-  '`load` has changed the saved state of this node, so it is not compared until all voters have the same state again'
+  '`load` has changed the saved state of this node, so it is not compared until all members have the same state again'
 
 /** One member's part in the comparison of saved states. */
 export class SavedStateComparison {
@@ -90,8 +90,9 @@ export class SavedStateComparison {
       if (key !== self && upgrade.supportsVersion(key))
         transport.ask(key, { topic: 'digest', bytes: encode(own) }, () => {})
     const coversRun = this.#hasExecuted
+    const { version } = machine
     this.#timer?.()
-    this.#timer = env.after(waitShare * limits.hashAfterMs, () => this.#compare(own, coversRun))
+    this.#timer = env.after(waitShare * limits.hashAfterMs, () => this.#compare(own, coversRun, version))
   }
 
   onPeerReport(from: MemberKey, bytes: Uint8Array): void {
@@ -100,7 +101,7 @@ export class SavedStateComparison {
     this.#reports.set(from, { index: readU64(bytes, 0), isChangedByLoad: bytes[8] === 1, digest })
   }
 
-  #compare(own: DigestReport, coversRun: boolean): void {
+  #compare(own: DigestReport, coversRun: boolean, version: number): void {
     const { raft, machine } = this.#parts
     const { self, membership } = raft.status
     const { index } = own
@@ -110,11 +111,14 @@ export class SavedStateComparison {
     // After its start, a member does not know at which record the interval has begun, and may hash alone.
     if (reports.size < 2) return
     this.#hasCompared ||= coversRun
-    if (own.digest !== null && votersOf(membership).every(key => reports.get(key)?.digest === own.digest))
-      machine.isChangedByLoad = false
     const votes = [...reports].flatMap(([from, { digest, isChangedByLoad }]): StateHashVote[] =>
       digest === null || isChangedByLoad ? [] : [{ from, value: digest }]
     )
+    // A learner that has not run `load` would otherwise be outvoted by the voters that have.
+    const witnesses = [...votersOf(membership), ...votes.map(({ from }) => from)]
+    const isUnanimous = own.digest !== null && witnesses.every(key => reports.get(key)?.digest === own.digest)
+    // Agreement in the form of an earlier version says nothing about the active one.
+    if (isUnanimous && version === machine.version) machine.isChangedByLoad = false
     const { majority, differing } = compareHashes({ resets: false, comparedIndex: index, voters: votes.length, votes })
     for (const key of reports.keys()) this.differing.delete(key)
     for (const key of differing) this.differing.add(key)
