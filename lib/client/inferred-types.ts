@@ -2,7 +2,7 @@
 
 export type { AsyncItems } from './core/queued-iterator.ts'
 export type { WithTimings } from './core/timings.ts'
-export type { TypedMachine } from './machine/json-client.ts'
+export type { Applied, TypedMachine } from './machine/json-client.ts'
 export type { RangeItem } from './read/range.ts'
 export type { KeyTests, LeaseTest, NumberTest, RangeTests, ValueTest } from './txn/comparisons.ts'
 export type { TxnAnswer } from './txn/encode-txn.ts'
