@@ -9,7 +9,6 @@ import type { LoadJob } from '../../bench/systems/loads/load.ts'
 import { createNativeLoad } from '../../bench/systems/loads/native-load.ts'
 import { startRedisLoad } from '../../bench/systems/loads/redis-load.ts'
 import type { PeerCluster } from '../../bench/systems/peer-cluster.ts'
-import type { Servers } from '../../bench/systems/servers.ts'
 
 const job = { keys: 1, valueBytes: 1, pace: { inFlight: 1 }, connections: 1, leadInMs: 0, durationMs: 1 }
 
@@ -26,7 +25,7 @@ t.test('a turn in which a server has ended counts only as a failover', async t =
       hasEnded = true
       return { figures: {} }
     }
-    return new KeyValueStore('', { fill: async () => {}, run }, servers as Servers).run({ ...job, operation })
+    return new KeyValueStore('', { fill: async () => {}, run }, servers).run({ ...job, operation })
   }
   await t.rejects(loseServerIn('put'), /a server has ended/)
   await t.resolves(loseServerIn('failover'))
