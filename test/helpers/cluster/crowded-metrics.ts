@@ -60,6 +60,7 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
   const idOf = (at: number): string => `${deploys}-${at}-`.padEnd(63, 'n')
   const peerOf = (at: number) => ({ id: idOf(at), isUp: true, lag: 0, roundTripMs: 1 }) as PeerState
   const usage = { bytes: 1, keys: 1, bytesMax: 2, keysMax: 2, isCounting: false }
+  const heap = { liveBytes: 1, limitBytes: 2 }
   const render = createMetrics({
     status: () => ({ ...status, id: idOf(63), clusterId: 'c'.repeat(32) }),
     counters: () => [new Counters(), new SlowLog(() => {}).counters],
@@ -72,7 +73,7 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
     overdueTasks: async () =>
       functions.map(({ name }) => ({ kind: 'effect', name, overdueMs: 1, waiting: 1, failing: 1 })),
     queues: async () => queues,
-    usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
+    usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0, heap })
   })
   await render()
   deploys++
