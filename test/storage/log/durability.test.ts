@@ -3,6 +3,7 @@ import { t } from 'tap'
 import type { Done, Env } from '../../../lib/base/env.ts'
 import type { FileSystem } from '../../../lib/base/process/file-system.ts'
 import type { Persist } from '../../../lib/raft/interface.ts'
+import type { LogStart } from '../../../lib/raft/types.ts'
 import { AtomicStateFile } from '../../../lib/storage/files/atomic-state-file.ts'
 import { blockBound, blockKey, blocksEnd } from '../../../lib/storage/log/block-index.ts'
 import { initialLogStart } from '../../../lib/storage/log/create-log.ts'
@@ -59,7 +60,17 @@ const changes: Record<string, (run: Run, count: number) => void> = {
   snapshot: ({ log, write, harness }, count) => {
     write({ blocks: chainOf(base, 1, count) })
     harness.call<void>(done => log.advanceBase({ ...base, index: 1, term: 2, chain: 7, state: 2 }, done))
-  }
+  },
+  'snapshot whose recent log replaces the end': (run, count) => installWithLog(run, count, { ...base, state: 2 }),
+  'snapshot whose recent log follows another base': (run, count) =>
+    installWithLog(run, count, { ...base, index: 1, term: 2, chain: 7, state: 2 })
+}
+
+/** The metadata names the old end as acknowledged by then, so the log must lower that before it removes the blocks. */
+function installWithLog({ log, write, harness }: Run, count: number, start: LogStart): void {
+  write({ blocks: chainOf(base, 1, count) })
+  harness.time.run(100)
+  harness.call<void>(done => log.advanceBase(start, done, [block(start, 2)]))
 }
 
 for (const [start, prepare] of Object.entries(starts)) {
