@@ -1,11 +1,9 @@
 // Downloads a backup, and checks backups in the browser.
 
 import { useState } from 'preact/hooks'
-import { errorText } from '../base/errors/usage-error.ts'
 import { formatSize } from '../base/text/size-text.ts'
 import { type CheckedBackup, checkWholeBackup } from '../storage/backup/backup-check.ts'
-import { useAction } from './elements/action.ts'
-import { Fault } from './elements/components.tsx'
+import { useAction } from './elements/action.tsx'
 import { saveFile } from './elements/save-file.ts'
 import type { ViewProps } from './session/session.ts'
 
@@ -20,20 +18,14 @@ export function BackupView({ session, machineKind }: ViewProps) {
   const [task, setTask] = useState<Task | null>(null)
   const check = async (file: string, content: Blob): Promise<void> => {
     let read = 0
+    setTask({ file, state: 'checking' })
     const state = await checkWholeBackup(sourceOf(content), ({ length }) => {
       read += length
       setTask({ file, state: 'checking', progress: read / content.size })
     })
     setTask({ file, state })
   }
-  const { act, fault, isBusy } = useAction()
-  const run = (file: string, work: (file: string) => Promise<void>): void =>
-    act(() =>
-      work(file).catch((reason: unknown) => {
-        setTask(null)
-        throw new Error(`${file}: ${errorText(reason)}`)
-      })
-    )
+  const { act, isBusy } = useAction(() => setTask(last => (typeof last?.state === 'object' ? last : null)))
   const download = async (file: string): Promise<void> => {
     setTask({ file, state: 'loading' })
     const content = await session.backup()
@@ -46,7 +38,7 @@ export function BackupView({ session, machineKind }: ViewProps) {
       <h2>Backup</h2>
       <p>A backup contains {contents}. The cluster keeps serving meanwhile.</p>
       <div class="tools">
-        <button type="button" disabled={isBusy} onClick={() => run(newName(), download)}>
+        <button type="button" disabled={isBusy} onClick={() => act('Download a backup', () => download(newName()))}>
           Download a backup
         </button>
         <label class="button plain">
@@ -57,12 +49,11 @@ export function BackupView({ session, machineKind }: ViewProps) {
             onChange={({ currentTarget }) => {
               const chosen = currentTarget.files?.[0]
               currentTarget.value = ''
-              if (chosen !== undefined) run(chosen.name, name => check(name, chosen))
+              if (chosen !== undefined) act(`Check ${chosen.name}`, () => check(chosen.name, chosen))
             }}
           />
         </label>
       </div>
-      <Fault text={fault} />
       {task !== null && <Result task={task} />}
       <p class="quiet">The check runs in your browser: it finds every missing or altered byte. The file stays here.</p>
       <h3>Test a restore</h3>

@@ -6,7 +6,7 @@ import { BackupView } from './backup-view.tsx'
 import { ClusterView } from './cluster/cluster-view.tsx'
 import { StaleDataNotice } from './cluster/stale-data-notice.tsx'
 import { CollectionsView } from './collections/collections-view.tsx'
-import { LateFault } from './elements/action.ts'
+import { WithOutcomes } from './elements/action.tsx'
 import { Button, Fault, Refusal } from './elements/components.tsx'
 import { ignoreSecondClicks } from './elements/double-click.ts'
 import { visibleText } from './elements/format.ts'
@@ -18,28 +18,31 @@ import { LocksView } from './locks/locks-view.tsx'
 import { MachineView } from './machine/machine-view.tsx'
 import { QueuesView } from './queues-view.tsx'
 import { QuotasView } from './quotas-view.tsx'
+import { hideAddress, showAddressOf, useHash } from './session/address.ts'
 import { LoginForm } from './session/login-form.tsx'
-import { type ConsoleLogin, type ConsoleMachineKind, ConsoleSession, type ViewProps } from './session/session.ts'
+import { type ConsoleLogin, type ConsoleMachine, ConsoleSession, type ViewProps } from './session/session.ts'
 import { TrafficView } from './traffic/traffic-view.tsx'
 
 interface Tab {
   readonly title: string
   readonly view: ComponentType<ViewProps>
   /** Absent if the tab applies to every cluster. */
-  readonly needs?: ConsoleMachineKind
+  readonly needs?: (machine: ConsoleMachine) => boolean
   readonly forAdmins?: true
 }
+
+const hasKeys = ({ machineKind }: ConsoleMachine): boolean => machineKind === 'key-value'
 
 const views: Readonly<Record<string, Tab>> = {
   cluster: { title: 'Cluster', view: ClusterView },
   traffic: { title: 'Traffic', view: TrafficView, forAdmins: true },
-  machine: { title: 'Machine', view: MachineView, needs: 'defined' },
-  keys: { title: 'Keys', view: KeysView, needs: 'key-value' },
-  collections: { title: 'Collections', view: CollectionsView, needs: 'key-value' },
-  leases: { title: 'Leases', view: LeasesView, needs: 'key-value' },
-  locks: { title: 'Locks', view: LocksView, needs: 'key-value' },
-  queues: { title: 'Queues', view: QueuesView, needs: 'key-value' },
-  quotas: { title: 'Quotas', view: QuotasView, needs: 'key-value', forAdmins: true },
+  machine: { title: 'Machine', view: MachineView, needs: ({ supportsTasks }) => supportsTasks },
+  keys: { title: 'Keys', view: KeysView, needs: hasKeys },
+  collections: { title: 'Collections', view: CollectionsView, needs: hasKeys },
+  leases: { title: 'Leases', view: LeasesView, needs: hasKeys },
+  locks: { title: 'Locks', view: LocksView, needs: hasKeys },
+  queues: { title: 'Queues', view: QueuesView, needs: hasKeys },
+  quotas: { title: 'Quotas', view: QuotasView, needs: hasKeys, forAdmins: true },
   backup: { title: 'Backup', view: BackupView, forAdmins: true }
 }
 
@@ -56,35 +59,26 @@ function visibleChildren(children: unknown): unknown {
   return typeof children === 'string' ? visibleText(children) : children
 }
 
-function useHash(): string {
-  const [hash, setHash] = useState(location.hash)
-  useEffect(() => {
-    const changed = ({ oldURL }: HashChangeEvent): void =>
-      mayLeave() ? setHash(location.hash) : history.pushState(null, '', oldURL)
-    addEventListener('hashchange', changed)
-    return () => removeEventListener('hashchange', changed)
-  }, [])
-  return hash
-}
-
 function Console() {
   const [session, setSession] = useState<ConsoleSession | null>(null)
   const [form, setForm] = useState<{ readonly fault: string | null } | null>(null)
-  const hash = useHash()
-  const showForm = (fault: string | null): void => setForm({ fault })
+  const showForm = (cause: 'logout' | 'interruption', fault: string | null): void => {
+    hideAddress(cause)
+    setForm({ fault })
+  }
   const open = async (credentials: ConsoleLogin): Promise<void> => {
     const next = new ConsoleSession(credentials, session?.anyMember.address)
     try {
-      const isSameUser = session !== null && (await next.hasUserOf(session))
       await next.checkLogin()
-      if (!isSameUser) dropDraft()
-      next.onRefused = () =>
-        showForm(`${next.hasLogin ? 'Your login has ended' : 'The cluster needs a login'}. Log in to continue.`)
+      if (next.identity !== session?.identity) dropDraft()
+      showAddressOf(next.identity)
+      const endText = `${next.hasLogin ? 'Your login has ended' : 'The cluster needs a login'}. Log in to continue.`
+      next.onRefused = () => showForm('interruption', endText)
       setSession(next)
       setForm(null)
     } catch (error) {
       next.close()
-      showForm(credentials === null ? null : (error as Error).message)
+      showForm('interruption', credentials === null ? null : (error as Error).message)
     }
   }
   useEffect(() => void open(null), [])
@@ -93,31 +87,27 @@ function Console() {
   const logOut = (): void => {
     if (!mayLeave()) return
     session.close()
-    showForm(null)
+    showForm('logout', null)
   }
-  return <Page session={session} hash={hash} logOut={logOut} />
+  return <Page session={session} logOut={logOut} />
 }
 
-interface PageProps {
-  readonly session: ConsoleSession
-  readonly hash: string
-  readonly logOut: () => void
-}
-
-function Page({ session, hash, logOut }: PageProps) {
+function Page({ session, logOut }: { readonly session: ConsoleSession; readonly logOut: () => void }) {
   // This also learns the members, which must be known before the node of this page fails, whichever view is open.
-  const machineKind = usePolling(() => session.machineKind(), null, []).data
-  const [, wanted, path = ''] = /^#\/(\w+)\/?(.*)$/.exec(hash) ?? []
-  const tabs = Object.entries(views).filter(([, { needs }]) => needs === undefined || needs === machineKind)
+  const machine = usePolling(() => session.describeMachine(), null, []).data
+  const machineKind = machine?.machineKind ?? null
+  const [, wanted, path = ''] = /^#\/(\w+)\/?(.*)$/.exec(useHash()) ?? []
+  const tabs = Object.entries(views).filter(
+    ([, { needs }]) => needs === undefined || (machine !== null && needs(machine))
+  )
   const [name, { view: View, needs, forAdmins }] = tabs.find(([id]) => id === wanted) ?? tabs[0]!
   const loadAccess = () => session.refreshAccess(machineKind).then(() => machineKind)
   const { data, error } = usePolling(loadAccess, 60_000, [name, machineKind])
-  const [lateFault, setLateFault] = useState<string | null>(null)
   const { user, isAdmin } = session.access
   // The view of the cluster must also appear while no node can say what the user may do.
   const isWaiting = data === null && error === null && (needs ?? forAdmins) !== undefined
   return (
-    <LateFault.Provider value={setLateFault}>
+    <WithOutcomes>
       <header>
         <a class="brand" href="#/cluster">
           stretto
@@ -134,11 +124,6 @@ function Page({ session, hash, logOut }: PageProps) {
       </header>
       <main>
         <StaleDataNotice session={session} />
-        {lateFault !== null && (
-          <p class="card bad" role="alert">
-            An earlier action has failed: {lateFault} <Button text="Dismiss" click={() => setLateFault(null)} />
-          </p>
-        )}
         {isWaiting ? (
           <p class="quiet">Loading …</p>
         ) : !forAdmins || isAdmin ? (
@@ -149,7 +134,7 @@ function Page({ session, hash, logOut }: PageProps) {
           <Fault text="This needs the adminToken of the cluster. Log out, and log in with it." variant="card" />
         )}
       </main>
-    </LateFault.Provider>
+    </WithOutcomes>
   )
 }
 

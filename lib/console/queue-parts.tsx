@@ -3,7 +3,7 @@
 import { formatDuration, parseDuration } from '../base/text/duration-text.ts'
 import type { GroupStats, JobGroupLimits, JobQueue, JobState } from '../queue/queue.ts'
 import { jobStates } from '../queue/store/job-listing.ts'
-import type { Act } from './elements/action.ts'
+import type { Act } from './elements/action.tsx'
 import { Button, Fault, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
@@ -29,7 +29,8 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
       'A concurrency, a rate, or both, such as "4 50/1s". Nothing: each job has its own.',
       limitsText(group)
     )
-    if (text !== null) act?.(async () => queue.group(group.name).setLimits(parseLimits(text)))
+    if (text !== null)
+      act?.(`Set the limits of ${group.name}`, async () => queue.group(group.name).setLimits(parseLimits(text)))
   }
   return (
     <div class="wide">
@@ -37,6 +38,8 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
       <Table columns={['Group', 'Waiting', 'Delayed', 'Active', 'Dead', 'Limits', '']}>
         {shown.map(group => {
           const { name, paused } = group
+          const verb = paused ? 'Resume' : 'Pause'
+          const deletion = `Delete the waiting and delayed jobs of ${name}`
           return (
             <tr key={name}>
               <td>
@@ -51,16 +54,15 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
               {act && (
                 <td>
                   <Button
-                    text={paused ? 'Resume group' : 'Pause group'}
-                    click={() => act(() => queue.group(name)[paused ? 'resume' : 'pause']())}
-                  />
-                  <Button text="Set limits" click={() => changeLimits(group)} />
-                  <Button
-                    text="Empty"
+                    text={`${verb} group`}
                     click={() =>
-                      act(() => queue.group(name).empty(), `Delete the waiting and delayed jobs of ${name}?`)
+                      act(`${verb} the group ${name}`, () => queue.group(name)[paused ? 'resume' : 'pause']())
                     }
                   />
+                  <Button text="Set limits" click={() => changeLimits(group)} />
+                  {group.waiting + group.delayed > 0 && (
+                    <Button text="Empty" click={() => act(deletion, () => queue.group(name).empty(), `${deletion}?`)} />
+                  )}
                 </td>
               )}
             </tr>
@@ -88,8 +90,13 @@ export function QueueSchedules({ queue, changes, act }: PartProps) {
             <td>{state === 'delayed' ? new Date(time).toLocaleString() : state}</td>
             {act && (
               <td>
-                {state === 'delayed' && <Button text="Run now" click={() => act(() => queue.runNow(id))} />}
-                <Button text="Remove" click={() => act(() => queue.unschedule(id), `Remove the schedule ${id}?`)} />
+                {state === 'delayed' && (
+                  <Button text="Run now" click={() => act(`Run ${id} now`, () => queue.runNow(id))} />
+                )}
+                <Button
+                  text="Remove"
+                  click={() => act(`Remove ${id}`, () => queue.unschedule(id), `Remove the schedule ${id}?`)}
+                />
               </td>
             )}
           </tr>

@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks'
 import { formatSize, parseSize } from '../base/text/size-text.ts'
 import type { QuotaInfo } from '../client/client.ts'
-import { submitting, useAction } from './elements/action.ts'
+import { submitting, useAction } from './elements/action.tsx'
 import { Button, Fault, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
@@ -12,21 +12,22 @@ import type { ViewProps } from './session/session.ts'
 
 export function QuotasView({ session: { db } }: ViewProps) {
   const [changes, setChanges] = useState(0)
-  const { act, fault } = useAction(() => setChanges(count => count + 1))
+  const { act } = useAction(() => setChanges(count => count + 1))
   const { data, error } = usePolling(() => db.quotas.list({ timeout: '3s' }), 2_000, [db, changes])
   const save = submitting<'prefix' | 'size' | 'keys'>(({ prefix, size, keys }) =>
-    act(async () => {
+    act(`Set ${quotaText(prefix)}`, async () => {
       // `set` replaces both limits.
       const old = (await db.quotas.list()).find(quota => displayKey(quota.prefix) === prefix)
       const maxBytes = limitOf(size, old?.maxBytes, parseSize)
       await db.quotas.set(prefix, { maxBytes, maxKeys: limitOf(keys, old?.maxKeys, Number) })
     })
   )
-  const remove = ({ prefix }: QuotaInfo): void =>
-    act(() => db.quotas.delete(prefix), `Delete the quota of ${displayKey(prefix) || 'all keys'}? The keys stay.`)
+  const remove = ({ prefix }: QuotaInfo): void => {
+    const name = `Delete ${quotaText(prefix)}`
+    act(name, () => db.quotas.delete(prefix), `${name}? The keys stay.`)
+  }
   return (
     <>
-      <Fault text={fault} variant="card" />
       <Fault text={error} variant="card" />
       <section class="card">
         <h2>Quotas</h2>
@@ -38,7 +39,7 @@ export function QuotasView({ session: { db } }: ViewProps) {
             ))}
           </Table>
         )}
-        <form class="tools" onSubmit={save}>
+        <form class="tools" autocomplete="off" onSubmit={save}>
           <input name="prefix" placeholder="prefix, empty for all keys" aria-label="Prefix" />
           <input name="size" placeholder="size, such as 10MiB" aria-label="Size" />
           <input name="keys" placeholder="number of keys" aria-label="Number of keys" pattern="\d*|none" />
@@ -48,6 +49,10 @@ export function QuotasView({ session: { db } }: ViewProps) {
       </section>
     </>
   )
+}
+
+function quotaText(prefix: QuotaInfo['prefix']): string {
+  return `the quota of ${displayKey(prefix) || 'all keys'}`
 }
 
 function limitOf(text: string, old: number | null | undefined, parse: (text: string) => number): number | undefined {

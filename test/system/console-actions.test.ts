@@ -1,11 +1,14 @@
 // In a real browser, an action of the console does only what its button and its question say, once.
 import { t } from 'tap'
 import { createQueue } from '../../lib/queue/queue.ts'
+import { receiptKey } from '../../lib/undo/writes/receipt.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 const skip = chromiumFile === null ? 'no Chromium here' : false
+const overflow = 'document.documentElement.scrollWidth - document.documentElement.clientWidth'
+const boxOfOutcome = "document.querySelector('footer .bad').getBoundingClientRect().toJSON()"
 
 t.test('the actions of the console', { skip }, async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
@@ -111,6 +114,8 @@ t.test('the actions of the console', { skip }, async t => {
     await ended.revoke()
     await restore('cancelled', null)
     t.match(await questions(), [/had an expiry/])
+    await until('no outcome of a cancelled action', async () => !(await page.text()).includes('Restore cancelled'))
+    t.notMatch(await page.text(), /Dismiss/)
     await restore('timed', '10m')
     t.equal((await db.leases.ttl((await stored('timed', 'old')).leaseId))?.ttl, 600_000)
     await restore('permanent', 'forever')
@@ -120,13 +125,14 @@ t.test('the actions of the console', { skip }, async t => {
     t.equal(await db.get('cancelled'), null)
   })
 
-  await t.test('an edit keeps the line end after a number', async t => {
+  await t.test('the editor shows the line end after a number, which an edit can remove', async t => {
     await db.put('number', '5\n')
     await open('keys/at/number')
     await page.shows('number\n\nRevision')
-    await page.fill('textarea', '6')
+    t.equal(await page.evaluate("document.querySelector('textarea').value"), '5\n')
+    await page.fill('textarea', 'hello')
     await page.click('Save')
-    t.equal((await stored('number', '6\n')).version, 2)
+    t.equal((await stored('number', 'hello')).version, 2)
   })
 
   await t.test('a key that expires during an edit is created again, in its form and with an expiry', async t => {
@@ -134,7 +140,7 @@ t.test('the actions of the console', { skip }, async t => {
     await db.put('session', '{"a":1}\n', { lease })
     await open('keys/at/session')
     await page.shows('Ends in')
-    await page.fill('textarea', '{\n  "a": 2\n}')
+    await page.fill('textarea', '{\n  "a": 2\n}\n')
     await lease.revoke()
     await page.shows('has expired or was deleted')
     await page.answer(true)
@@ -156,7 +162,7 @@ t.test('the actions of the console', { skip }, async t => {
     await page.shows('quota')
     await db.put('limited/key', 'third')
     await page.shows('third')
-    t.match(await page.evaluate("document.querySelector('details[open] [role=alert]').textContent"), /quota/)
+    t.match(await page.text(), /Restore limited\/key: .*quota/)
     await Promise.all(Array.from({ length: 100 }, () => db.put('limited/key', 'again')))
     await page.shows('Only the last 100 changes')
   })
@@ -172,8 +178,8 @@ t.test('the actions of the console', { skip }, async t => {
     await page.click('Backup')
     await page.shows('Download a backup')
     await page.evaluate('WebSocket.prototype.send = sendNow; held.forEach(send => send())')
-    await page.shows('An earlier action has failed')
-    t.match(await page.text(), /has failed: .*quota/)
+    await page.shows('Dismiss')
+    t.match(await page.text(), /Save limited\/new: .*quota/)
     await page.click('Dismiss')
     await db.quotas.delete('limited/')
   })
@@ -186,7 +192,7 @@ t.test('the actions of the console', { skip }, async t => {
     await open('queues//reports')
     await page.click('2 delayed')
     await page.shows('xxx')
-    t.equal(await page.evaluate('document.documentElement.scrollWidth - document.documentElement.clientWidth'), 0)
+    t.equal(await page.evaluate(overflow), 0)
     await page.answer(false)
     await page.click('Delete all')
     t.strictSame(await questions(), ['Delete all delayed jobs of the queue reports? Schedules stay.'])
@@ -196,6 +202,66 @@ t.test('the actions of the console', { skip }, async t => {
     await page.shows('jobs of the group acme')
     await page.click('Pause the whole queue')
     await page.shows('Resume the whole queue')
+    await page.shows('Delete all')
+    for (const text of ['groups', '0']) await page.click(text)
+    await page.shows('The delayed jobs of the group acme')
+    t.notMatch(await page.text(), /Delete all/, 'only the queue has delayed jobs')
+  })
+
+  await t.test('a refusal appears in the window, and nothing makes the page wider than that', async t => {
+    const long = 'x'.repeat(400)
+    await db.put('long/key', long)
+    for (let version = 0; version < 60; version++) await db.put('long/key', String(version))
+    await db.quotas.set('long/', { maxBytes: 100 })
+    await open('keys/at/long/key')
+    await page.shows('long/\nkey')
+    await page.click('History')
+    await page.shows('xxx')
+    await page.evaluate("[...document.querySelectorAll('li button')].at(-1).click()")
+    await page.shows(long)
+    t.equal(await page.evaluate(overflow), 0)
+    for (const position of ['document.body.scrollHeight', '1000', '0']) {
+      await page.evaluate(`scrollTo(0, ${position})`)
+      await page.click('Restore this version')
+      await page.shows('Dismiss')
+      const { top, bottom } = (await page.evaluate(boxOfOutcome)) as Record<string, number>
+      t.ok(top! >= 0 && bottom! <= Number(await page.evaluate('innerHeight')), `scrolled to ${position}`)
+    }
+    await db.quotas.delete('long/')
+    await page.click('Restore this version')
+    await page.shows('Restore long/key: done.')
+    t.notMatch(await page.text(), /Dismiss/, 'the next action ends the refusal')
+
+    await open('keys/at/never')
+    await page.shows('This key does not exist')
+    await page.click('History')
+    await page.shows('has no change of this key')
+  })
+
+  await t.test('completed jobs hide no lease, and a list that is cut says so', async t => {
+    const invoices = createQueue(db, 'invoices')
+    await Promise.all(Array.from({ length: 300 }, (_, at) => invoices.add({}, { id: `invoice-${at}` })))
+    let completed = 0
+    const worker = invoices.work(() => void completed++, { concurrency: 50 })
+    await until('all jobs', async () => completed === 300 && (await invoices.counts()).active === 0)
+    await db.put(receiptKey, '', { ttl: '1h' })
+    const lock = await db.lock('billing', { ttl: '2m' })
+    await open('leases')
+    await page.shows('lock billing')
+    t.notMatch(await page.text(), /jobqueue|undo|is cut/)
+    await page.click('lock billing')
+    await page.shows('held by')
+    t.notMatch(await page.text(), /undo/)
+    await Promise.all([worker.stop(), lock.release()])
+
+    const keys = Array.from({ length: 201 }, (_, at) => `expiring/${at}`)
+    const leases = await Promise.all(keys.map(async key => (await db.put(key, '', { ttl: '1h' })).leaseId))
+    await open('leases')
+    await page.shows('The list is cut after 200 leases')
+    await open('keys/in/expiring/')
+    await page.click('More')
+    await until('all keys', async () => (await page.evaluate("document.querySelectorAll('.keys li').length")) === 201)
+    await Promise.all(leases.map(lease => db.leases.revoke(lease!)))
   })
 
   await t.test('jobs hide no lock, and their keys are not among those of the application', async t => {

@@ -201,6 +201,7 @@ t.test('the end of a login drops what belongs to it', { skip }, async t => {
   t.equal(await editorText(), 'private', 'the same user finds the draft')
   await endLogin('second')
   await logIn(page, 'root', password)
+  await page.evaluate("location.hash = '#/keys/at/team-a/note'")
   t.equal(await editorText(), 'stored', 'another user does not')
 
   // The backup has arrived, and its check is held until the user has logged out.
@@ -218,10 +219,76 @@ t.test('the end of a login drops what belongs to it', { skip }, async t => {
   await page.click('Log out')
   await page.evaluate('released.resolve()')
   await logIn(page, 'root', password)
-  await page.click('Download a backup')
+  for (const text of ['Backup', 'Download a backup']) await page.click(text)
   await page.shows('complete and unaltered')
   t.equal(await page.evaluate('saved'), 1, 'only the second download is saved')
-  t.notMatch(await page.text(), /failed/)
+  t.notMatch(await page.text(), /Dismiss/)
+})
+
+t.test('a login and its permissions change under an open page', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  await enableUsers(cluster.client())
+  const db = connectRoot(t, cluster.address('n1'))
+  for (const key of ['hr/layoffs/17', 'team-a/note']) await db.put(key, 'stored')
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/#/keys/at/hr/layoffs/17`)
+  const address = (): Promise<unknown> => page.evaluate('location.hash')
+  const editorText = (): Promise<unknown> => page.evaluate("document.querySelector('textarea')?.value")
+  const goBack = (): Promise<unknown> =>
+    page.evaluate(
+      "new Promise(resolve => (addEventListener('popstate', () => setTimeout(resolve, 50)), history.back()))"
+    )
+
+  await t.test('a link outlasts the form, and a reload keeps the place for the same user only', async t => {
+    await logIn(page, 'root', password)
+    await page.shows('Created at')
+    await page.evaluate('location.reload()')
+    await page.shows('Password or token')
+    t.equal(await address(), '')
+    await logIn(page, 'root', password)
+    await page.shows('Created at')
+    t.equal(await address(), '#/keys/at/hr/layoffs/17')
+    await page.click('Log out')
+    await logIn(page, '', await db.auth.createToken('browser', { user: 'root' }))
+    await page.shows('Members')
+    t.equal(await address(), '', 'a logout keeps nothing')
+  })
+
+  await t.test('neither the form nor the next user finds an address of the last one', async t => {
+    await page.evaluate("location.hash = '#/keys/in/hr%2F'")
+    await page.shows('layoffs/')
+    // A link to the open page replaces its entry in the history.
+    await page.evaluate("Object.assign(document.createElement('a'), { href: location.hash }).click()")
+    for (const text of ['layoffs/', '17']) await page.click(text)
+    await page.fill('textarea', 'unsaved')
+    await page.answer(false)
+    await db.auth.revokeToken('browser')
+    await page.shows('Your login has ended')
+    t.equal(await address(), '')
+    await goBack()
+    t.equal(await address(), '')
+    await logIn(page, 'ada', password)
+    await page.shows('Members')
+    await goBack()
+    t.equal(await address(), '')
+    t.notMatch(await page.text(), /hr\//)
+    t.strictSame(await page.evaluate('questions'), [])
+  })
+
+  await t.test('a view that has failed recovers', async t => {
+    const { auth } = db
+    await page.evaluate("location.hash = '#/keys/at/team-a/note'")
+    await page.shows('Created at')
+    await auth.revokeRole('ada', 'team')
+    await page.click('History')
+    const faults = async (): Promise<number> => ((await textsOf(page, 'main .bad')) as string[]).length
+    await until('the refusals of the entry and its history', async () => (await faults()) === 2)
+    await auth.grantRole('ada', 'team')
+    await until('the end of the refusals', async () => (await faults()) === 0)
+    await page.fill('textarea', 'changed')
+    await page.click('Save')
+    await page.shows('Compare')
+    t.equal(await editorText(), 'changed')
+  })
 })
 
 t.test('without a majority, only the right password logs in', { skip }, async t => {

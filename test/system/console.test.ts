@@ -1,12 +1,15 @@
 // The console in a real browser: all views, while the leader fails and users are enabled.
 
+import { join } from 'node:path'
 import { t } from 'tap'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
 import { tupleKey } from '../../lib/client/values/tuple-key.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
 import { declareIndex } from '../helpers/client/declare-index.ts'
-import { RealCluster } from '../helpers/cluster/real-cluster.ts'
+import { InProcessNode } from '../helpers/cluster/in-process-node.ts'
+import { RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 const options = { skip: chromiumFile === null ? 'no Chromium here' : false }
@@ -218,6 +221,33 @@ t.test('the console outlives the node of its page, and calls no node alive if no
     'the end of the notice',
     async () => !/may be old/.test(String(await page.evaluate('document.body.innerText')))
   )
+})
+
+t.test('the console admits a node that waits, and replaces one that has lost its disk', options, async t => {
+  // While a cluster introduces its secret, a node without it may connect, but waits for an operator.
+  const cluster = await RealCluster.startInProcess(t, { size: 2, args: ['--old-peer-secret-file', 'none'] })
+  const db = cluster.client()
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/`)
+  const admit = async (directory: string, title: string): Promise<InProcessNode> => {
+    const place = ['--listen', address, '--data-dir', join(cluster.directory, directory), '--ballast', '0']
+    const node = new InProcessNode(['--id', 'n3', ...place, '--join', cluster.address('n1')])
+    t.teardown(() => node.discard())
+    await page.shows('waits for admission')
+    for (const text of ['Admit', title]) await page.click(text)
+    await page.shows(`${title}: done.`)
+    await node.ready()
+    const { incarnation } = await statusOnce(address, ({ ready }) => ready)
+    await until('the vote of this node', async () => {
+      const members = (await db.cluster.members()).filter(({ id }) => id === 'n3')
+      return members.length === 1 && members[0]!.incarnation === incarnation && members[0]!.role === 'voter'
+    })
+    await until('a green headline', () => page.evaluate("document.querySelector('.summary.good') !== null"))
+    t.notMatch(await page.text(), /waits for admission/)
+    return node
+  }
+  await (await admit('first', 'Admit n3')).discard()
+  await admit('second', 'Replace n3')
 })
 
 t.test('a dead node stays unreachable through a change of leader', options, async t => {

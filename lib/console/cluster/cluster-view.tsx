@@ -4,25 +4,24 @@ import { useState } from 'preact/hooks'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
 import type { PlannedChange } from '../../client/cluster/cluster.ts'
-import { useAction } from '../elements/action.ts'
-import { Button, Fact, Fault } from '../elements/components.tsx'
+import { useAction } from '../elements/action.tsx'
+import { Button, Fact } from '../elements/components.tsx'
 import { formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ViewProps } from '../session/session.ts'
-import { type ClusterState, loadCluster, type MemberState, resilienceOf } from './member-state.ts'
+import { type ClusterState, headlineOf, loadCluster, type MemberState } from './member-state.ts'
 import { MembershipDialog } from './membership-dialog.tsx'
 
 export function ClusterView({ session, machineKind }: ViewProps) {
   const { data, error } = usePolling(() => loadCluster(session), 1_000, [session])
   const [change, setChange] = useState<PlannedChange | null>(null)
-  const { act, fault } = useAction()
+  const { act } = useAction()
   if (error !== null) return <UnknownState error={error} />
   if (data === null) return <p class="quiet">Loading …</p>
-  const { leader, term, revision, version, members, joinAddress } = data
+  const { leader, term, revision, version, members } = data
   return (
     <>
       <Summary cluster={data} />
-      <Fault text={fault} variant="card" />
       <dl class="facts">
         <Fact name="Leader" value={leader ?? 'none'} />
         <Fact name="Term" value={formatNumber(term)} />
@@ -38,20 +37,13 @@ export function ClusterView({ session, machineKind }: ViewProps) {
               state={state}
               replaces={members.some(({ member }) => member.id === state.member.id && member.role !== 'waiting')}
               change={session.access.isAdmin && (data.tolerates ?? 0) >= 0 ? setChange : null}
-              lead={id => act(() => session.db.cluster.transferLeader(id))}
+              lead={id => act(`Make ${id} the leader`, () => session.db.cluster.transferLeader(id))}
             />
           ))}
         </div>
       </section>
-      {machineKind !== null && <AddNode address={joinAddress} machineKind={machineKind} />}
-      {change !== null && (
-        <MembershipDialog
-          session={session}
-          change={change}
-          // A change that ends after its dialog was closed must not close the next one.
-          close={() => setChange(present => (present === change ? null : present))}
-        />
-      )}
+      {machineKind !== null && <AddNode cluster={data} machineKind={machineKind} />}
+      {change !== null && <MembershipDialog session={session} change={change} close={() => setChange(null)} />}
     </>
   )
 }
@@ -68,7 +60,7 @@ function UnknownState({ error }: { readonly error: string }) {
 
 function Summary({ cluster }: { readonly cluster: ClusterState }) {
   const { leader, redundancy, tolerates, backup } = cluster
-  const { level, text } = resilienceOf(cluster)
+  const { level, text } = headlineOf(cluster)
   const open = cluster.members.filter(({ status }) => status?.openToNetwork === true).map(({ member }) => member.id)
   return (
     <section class={`card summary ${level}`} role="status">
@@ -131,16 +123,19 @@ function Member({ state: { member, status, isReachable, level, text }, replaces,
   )
 }
 
-function AddNode({ address, machineKind }: Pick<ViewProps, 'machineKind'> & { readonly address: string }) {
+function AddNode({ cluster, machineKind }: Pick<ViewProps, 'machineKind'> & { readonly cluster: ClusterState }) {
+  const { joinAddress, hasPeerSecret } = cluster
   const command = `stretto start${machineKind === 'defined' ? ' --machine FILE' : ''} --id NAME --listen HOST:PORT`
   const call = `${machineKind === 'key-value' ? 'startStore({' : 'startNode({ ...options,'} id: 'NAME'`
-  const secret = 'stretto-data/peer-secret'
+  const [flag, option] = hasPeerSecret ? [' --peer-secret-file SECRET', ", peerSecretFile: 'SECRET'"] : ['', '']
   return (
     <section class="card">
       <h2>Add a node</h2>
-      <p class="quiet">Start it with an empty data directory. Adapt the peer secret and TLS to your cluster.</p>
-      {machineKind !== 'deterministic' && <pre>{`${command} --join ${address} --peer-secret-file ${secret}`}</pre>}
-      <pre>{`await ${call}, listen: 'HOST:PORT', dataDir: 'data/NAME',\n  join: ['${address}'], peerSecretFile: '${secret}' })`}</pre>
+      <p class="quiet">
+        Start it with an empty data directory. Add the options for TLS if the other members have them.
+      </p>
+      {machineKind !== 'deterministic' && <pre>{`${command} --join ${joinAddress}${flag}`}</pre>}
+      <pre>{`await ${call}, listen: 'HOST:PORT', dataDir: 'data/NAME',\n  join: ['${joinAddress}']${option} })`}</pre>
     </section>
   )
 }

@@ -41,6 +41,7 @@ export interface ClusterState {
   readonly members: readonly MemberState[]
   /** The address of the leader or of another healthy member, for the `--join` of a new node. */
   readonly joinAddress: string
+  readonly hasPeerSecret: boolean
   readonly leader: string | null
   readonly term: number
   readonly revision: number
@@ -58,17 +59,18 @@ export interface ClusterState {
   readonly backup: string | null
 }
 
+type Headline = Pick<MemberState, 'level' | 'text'>
+
+/** The headline warns whenever a member does. */
+export function headlineOf(cluster: ClusterState): Headline {
+  const { level, text } = resilienceOf(cluster)
+  const warning = cluster.members.filter(each => each.level === 'warn' || each.level === 'bad')
+  if (warning.length === 0 || level === 'warn' || level === 'bad') return { level, text }
+  return { level: 'warn', text: `${text}. Check ${warning.map(each => `${each.member.id} (${each.text})`).join(', ')}` }
+}
+
 /** What the cluster survives, in a few words. Only a cluster that survives a failure is `good`. */
-export function resilienceOf({
-  leader,
-  tolerates,
-  voters,
-  differing = [],
-  criticalZones = []
-}: Pick<ClusterState, 'tolerates' | 'voters'> & Partial<ClusterState>): {
-  readonly level: MemberState['level']
-  readonly text: string
-} {
+function resilienceOf({ leader, tolerates, voters, differing, criticalZones }: ClusterState): Headline {
   if (differing.length > 0) return { level: 'bad', text: `Not consistent: ${differenceText(differing)}` }
   if (tolerates === null) return { level: 'quiet', text: 'Available, but not all voters are visible from here' }
   if (tolerates < 0) return { level: 'bad', text: 'No majority: writes and linearizable reads wait' }
@@ -115,6 +117,7 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
   return {
     members,
     joinAddress: members.find(({ member, level }) => member.leader || level === 'good')?.member.address ?? 'HOST:PORT',
+    hasPeerSecret: own.hasPeerSecret,
     leader,
     term,
     revision,

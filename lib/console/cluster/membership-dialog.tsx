@@ -1,7 +1,7 @@
 // Shows the plan and the risks of a membership change before it is made.
 
 import type { PlannedChange } from '../../client/cluster/cluster.ts'
-import { useAction } from '../elements/action.ts'
+import { useAction } from '../elements/action.tsx'
 import { Button, Dialog, Fault, Table } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
@@ -14,8 +14,11 @@ interface MembershipDialogProps {
 
 export function MembershipDialog({ session, change, close }: MembershipDialogProps) {
   const { data: plan, error } = usePolling(() => session.db.cluster.plan(change), null, [])
-  const { act, fault, isBusy } = useAction()
-  const apply = (): void => act(() => applyChange(session, change).then(close))
+  const { act } = useAction()
+  const apply = (): void => {
+    act(titleOf(change), () => applyChange(session, change))
+    close()
+  }
   return (
     <Dialog title={titleOf(change)} close={close}>
       {plan === null && error === null && <p class="quiet">Checking …</p>}
@@ -44,11 +47,11 @@ export function MembershipDialog({ session, change, close }: MembershipDialogPro
         </p>
       ))}
       <Fault text={plan === null || plan.refused === null ? null : `Not possible now: ${plan.refused}`} />
-      <Fault text={fault ?? error} />
+      <Fault text={error} />
       <div class="actions">
         <Button text="Cancel" click={close} />
-        <button type="button" disabled={isBusy || plan === null || plan.refused !== null} onClick={apply}>
-          {isBusy ? 'Working …' : titleOf(change)}
+        <button type="button" disabled={plan === null || plan.refused !== null} onClick={apply}>
+          {titleOf(change)}
         </button>
       </div>
     </Dialog>

@@ -5,8 +5,8 @@ import { decodeText } from '../../client/values/encoding.ts'
 import { namespaceOfPrefix } from '../../export/columns.ts'
 import { CsvWriter } from '../../export/row-writer.ts'
 import { type TableRecord, tableRecordOf } from '../../export/table-record.ts'
-import { useAction } from '../elements/action.ts'
-import { Button, Fault } from '../elements/components.tsx'
+import { useAction } from '../elements/action.tsx'
+import { Button } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { saveFile } from '../elements/save-file.ts'
 import type { RecordSource } from './record-source.ts'
@@ -21,7 +21,7 @@ const resultBytesMax = 200_000_000
 
 export function CsvDownload({ source, reverse }: CsvDownloadProps) {
   const [recordsRead, setRecordsRead] = useState(0)
-  const { act, fault, isBusy, left } = useAction(() => setRecordsRead(0))
+  const { act, isBusy, left } = useAction(() => setRecordsRead(0))
   const [warnings, setWarnings] = useState<readonly string[]>([])
   const download = async (): Promise<void> => {
     const writer = new CsvWriter(false)
@@ -33,8 +33,7 @@ export function CsvDownload({ source, reverse }: CsvDownloadProps) {
   const text = isBusy ? `${countText(recordsRead, 'record')} read …` : 'Download CSV'
   return (
     <>
-      <Button text={text} disabled={isBusy} click={() => act(download)} />
-      <Fault text={fault} />
+      <Button text={text} disabled={isBusy} click={() => act('Download CSV', download)} />
       {warnings.map(text => (
         <p key={text} class="warn">
           {text}

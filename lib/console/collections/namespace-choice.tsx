@@ -3,7 +3,7 @@
 import { listFolder } from '../../client/read/key-tree.ts'
 import type { AdminStore, ListedIndex } from '../../collection/admin/index-admin.ts'
 import { patternText } from '../../collection/admin/patterns.ts'
-import { submitting } from '../elements/action.ts'
+import { submitting } from '../elements/action.tsx'
 import { Fault } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
 import { addressOf, changeSelection, type TableSelection } from './selection.ts'
@@ -28,7 +28,7 @@ export function NamespaceChoice({ db, index, selection }: NamespaceChoiceProps) 
   return (
     <section class="card">
       <h2>Choose a namespace</h2>
-      <form class="tools" onSubmit={open}>
+      <form class="tools" autocomplete="off" onSubmit={open}>
         <input type="search" name="namespace" aria-label="Namespace" placeholder={parts.join('NAME')} required />
         <button>Open</button>
       </form>

@@ -8,9 +8,14 @@ interface Loaded<T> {
   readonly error: string | null
 }
 
-/** Calls `load` now, then every `everyMs` unless that is null, and immediately when an input changes. */
+const retryMs = 1_000
+
+/**
+ * Calls `load` now, then every `everyMs` unless that is null, and immediately when an input changes. A load that has
+ * failed is always repeated soon. One that follows a watch, or takes long, passes its interim results to `show`.
+ */
 export function usePolling<T>(
-  load: (signal: AbortSignal) => Promise<T>,
+  load: (signal: AbortSignal, show: (data: T) => void) => Promise<T | void>,
   everyMs: number | null,
   inputs: readonly unknown[]
 ): Loaded<T> {
@@ -18,15 +23,22 @@ export function usePolling<T>(
   useEffect(() => {
     const control = new AbortController()
     let timer = 0
+    const show = (data: T): void => {
+      if (!control.signal.aborted) setLoaded({ data, error: null })
+    }
+    const runAfter = (ms: number | null): void => {
+      if (!control.signal.aborted && ms !== null) timer = window.setTimeout(() => void run(), ms)
+    }
     const run = async (): Promise<void> => {
-      if (document.hidden) return void (timer = window.setTimeout(() => void run(), 250))
+      if (document.hidden) return runAfter(250)
       try {
-        const data = await load(control.signal)
-        if (!control.signal.aborted) setLoaded({ data, error: null })
+        const data = await load(control.signal, show)
+        if (data !== undefined) show(data)
+        runAfter(everyMs)
       } catch (error) {
         if (!control.signal.aborted) setLoaded(({ data }) => ({ data, error: errorText(error) }))
+        runAfter(retryMs)
       }
-      if (!control.signal.aborted && everyMs !== null) timer = window.setTimeout(() => void run(), everyMs)
     }
     void run()
     return () => {

@@ -15,13 +15,8 @@ export function editText(stored: string): EditedText {
   const json = stored.trimEnd()
   const form = shown === stored ? undefined : lineForms.find(form => form(withoutSpace(json)) === json)
   if (form === undefined) return { shown: stored, toStored: edited => withLineEnds(edited, stored) }
-  // The text area does not show this end.
-  const end = stored.slice(json.length)
-  const toStored = (edited: string): string => {
-    if (isJson(edited)) return form(withoutSpace(edited)) + end
-    return withLineEnds(edited, stored) + (edited.endsWith('\n') ? '' : end)
-  }
-  return { shown, toStored }
+  const inOneLine = (text: string): string => (isJson(text) ? form(withoutSpace(text)) + finalSpaceOf(text) : text)
+  return { shown, toStored: edited => withLineEnds(inOneLine(edited), stored) }
 }
 
 /** Whether the text is an object or an array in JSON. */
@@ -35,15 +30,19 @@ export function isJson(text: string): boolean {
 
 /**
  * JSON with line breaks; the text itself if it is not JSON, or if more than its white space would change: numbers can
- * have more digits than JavaScript keeps.
+ * have more digits than JavaScript keeps. A final line end stays, so that the user sees it.
  */
 export function prettyText(text: string): string {
   try {
     const value: unknown = JSON.parse(text)
-    return JSON.stringify(value) === withoutSpace(text) ? JSON.stringify(value, null, 2) : text
+    return JSON.stringify(value) === withoutSpace(text) ? JSON.stringify(value, null, 2) + finalSpaceOf(text) : text
   } catch {
     return text
   }
+}
+
+function finalSpaceOf(text: string): string {
+  return text.slice(text.trimEnd().length)
 }
 
 /** How programs and people write JSON in one line, from JSON without white space. */

@@ -2,13 +2,13 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Change, Entry } from '../../client/client.ts'
-import { useAction } from '../elements/action.ts'
+import { useAction } from '../elements/action.tsx'
 import { Button, Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf, textOrNull } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { prettyText } from './edited-text.ts'
-import type { StoredKey } from './key-path.ts'
+import { displayKey, type StoredKey } from './key-path.ts'
 import { compareLines } from './line-comparison.ts'
 
 const changesMax = 100
@@ -24,7 +24,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
   const [isOpen, setOpen] = useState(false)
   const [selected, setSelected] = useState<number | null>(null)
   const toggle = (revision: number): void => setSelected(selected === revision ? null : revision)
-  const { act, fault } = useAction()
+  const { act } = useAction()
   // The next poll reloads the list after a write. A load that restarted at each write would never end for a busy key.
   const loaded = useRef<Promise<readonly Change<Uint8Array>[]> | null>(null)
   useEffect(() => void (loaded.current = null), [present, isOpen])
@@ -36,15 +36,18 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
     }
     return latest
   }
-  const load = async (signal: AbortSignal) => (isOpen ? await (loaded.current ??= read(signal)) : null)
+  const forget = (error: unknown): never => {
+    loaded.current = null
+    throw error
+  }
+  const load = async (signal: AbortSignal) => (isOpen ? await (loaded.current ??= read(signal).catch(forget)) : null)
   const { data: changes, error } = usePolling(load, 1_000, [isOpen])
   return (
     <details class="card" onToggle={event => setOpen(event.currentTarget.open)}>
       <summary>History</summary>
-      <Fault text={fault} />
       <Fault text={error} />
       {changes === null && error === null && <p class="quiet">Loading …</p>}
-      {changes?.length === 0 && <p class="quiet">Nothing is left of the history.</p>}
+      {changes?.length === 0 && <p class="quiet">The history that the cluster keeps has no change of this key.</p>}
       <ul class="changes">
         {changes?.map(({ type, entry }) => (
           <li key={entry.modRevision}>
@@ -61,7 +64,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
               <div class="comparison">
                 <Difference from={entry.value} to={present?.value ?? new Uint8Array(0)} />
                 {session.access.may('write', { key: name }) && (
-                  <button type="button" onClick={() => act(() => restore(entry))}>
+                  <button type="button" onClick={() => act(`Restore ${displayKey(name)}`, () => restore(entry))}>
                     Restore this version
                   </button>
                 )}

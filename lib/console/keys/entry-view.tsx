@@ -5,7 +5,7 @@ import { hasCode } from '../../base/errors/errors.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
 import type { Entry } from '../../client/client.ts'
-import { useAction } from '../elements/action.ts'
+import { cancellation, useAction } from '../elements/action.tsx'
 import { Button, Fact, Fault } from '../elements/components.tsx'
 import { formatNumber, hexLines, textOrNull } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
@@ -23,11 +23,11 @@ interface EntryViewProps {
 }
 
 export function EntryView({ session, name }: EntryViewProps) {
-  const [entry, setEntry] = useState<Entry<Uint8Array> | null | undefined>(undefined)
-  const follow = async (signal: AbortSignal): Promise<void> => {
-    for await (const present of followedEntry(session.db.watch({ key: name, initial: true, signal }))) setEntry(present)
+  const follow = async (signal: AbortSignal, show: (data: Pick<EditorProps, 'entry'>) => void): Promise<void> => {
+    for await (const entry of followedEntry(session.db.watch({ key: name, initial: true, signal }))) show({ entry })
   }
-  const { error: fault } = usePolling(follow, null, [])
+  const { data, error: fault } = usePolling(follow, null, [])
+  const entry = data?.entry
   const text = displayKey(name)
   const slash = text.lastIndexOf('/', text.length - 2) + 1
   return (
@@ -55,24 +55,22 @@ function keeping(entry: Entry<Uint8Array> | null): { readonly ifRevision: number
   return { ifRevision: entry.modRevision, ...(lease !== 0 && { lease }) }
 }
 
-/**
- * An entry that expires keeps its expiry. A version that had one becomes permanent only if the user says so. Returns
- * false if the user cancels.
- */
+/** An entry that expires keeps its expiry. A version that had one becomes permanent only if the user says so. */
 async function restore(
   { db }: ConsoleSession,
   key: StoredKey,
   version: Entry<Uint8Array>,
   present: Entry<Uint8Array> | null
-): Promise<boolean> {
+): Promise<unknown> {
   const options = keeping(present)
-  const put = (expiry: { ttl?: string; lease?: string | number }): Promise<boolean> =>
-    db.put(key, version.value, { ...options, ...expiry }).then(() => true)
+  const put = (expiry: { ttl?: string; lease?: string | number }): Promise<unknown> =>
+    db.put(key, version.value, { ...options, ...expiry })
   const lease = version.leaseIdText ?? version.leaseId
   if (lease === 0 || options.lease !== undefined) return await put({})
   if (present === null && (await db.leases.ttl(lease)) !== null) return await put({ lease })
   const ttl = prompt('This version had an expiry. How long is it to live now? Write a time such as 20s, or "forever".')
-  return ttl !== null && (await put(ttl === 'forever' ? {} : { ttl }))
+  if (ttl === null) throw cancellation
+  return await put(ttl === 'forever' ? {} : { ttl })
 }
 
 interface EditorProps extends EntryViewProps {
@@ -88,18 +86,19 @@ function Editor({ session, name, entry }: EditorProps) {
   const isGone = entry === null && base !== null
   const mayWrite = session.access.may('write', { key: name })
   // While a write is in progress, edits would be lost with the draft.
-  const { act, fault, isBusy } = useAction()
-  const change = (write: () => Promise<unknown>, question?: string): void =>
-    act(() => write().then(isDone => isDone === false || setDraft(null), explainConflict), question)
+  const { act, isBusy } = useAction()
+  const change = (verb: string, write: () => Promise<unknown>, question?: string): void =>
+    act(`${verb} ${displayKey(name)}`, () => write().then(() => setDraft(null), explainConflict), question)
   const remove = (): void =>
-    change(() => session.db.delete(name, { ifRevision: entry!.modRevision }), `Delete ${displayKey(name)}?`)
+    change('Delete', () => session.db.delete(name, { ifRevision: entry!.modRevision }), `Delete ${displayKey(name)}?`)
+  const discard = (): void => change('Discard the edit of', async () => {})
   const save = (): void => {
     const text = editing.toStored(draft?.text ?? '')
     const breaksJson = isJson(stored ?? '') && !isJson(text)
     if (breaksJson && !confirm('The text is no longer valid JSON. Save it anyway?')) return
     const value = new TextEncoder().encode(text)
-    if (isGone) change(() => restore(session, name, { ...base, value }, null), `${goneText} Create it again?`)
-    else change(() => session.db.put(name, value, keeping(base)))
+    if (isGone) change('Save', () => restore(session, name, { ...base, value }, null), `${goneText} Create it again?`)
+    else change('Save', () => session.db.put(name, value, keeping(base)))
   }
   const [isWhole, setWhole] = useState(false)
   const isLong = stored !== null && stored.length > editedLengthMax && !isWhole && draft === null
@@ -134,13 +133,13 @@ function Editor({ session, name, entry }: EditorProps) {
           onInput={({ currentTarget }) => setDraft({ text: currentTarget.value, base })}
         />
       )}
-      {(fault !== null || isOutdated) && (
+      {isOutdated && (
         <p class="warn" role="alert">
-          {fault ?? (isGone ? goneText : 'The entry has changed since you started editing it.')}
+          {isGone ? goneText : 'The entry has changed since you started editing it.'}
         </p>
       )}
       <div class="actions">
-        {draft !== null && <Button text="Discard" disabled={isBusy} click={() => change(async () => {})} />}
+        {draft !== null && <Button text="Discard" disabled={isBusy} click={discard} />}
         {mayWrite && (draft !== null || entry === null) && (
           <button type="button" disabled={isBusy} onClick={save}>
             Save

@@ -1,10 +1,10 @@
 // Browses the keys by prefix, searches them, and shows changes as they happen.
 
-import { useEffect, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
 import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
 import { parseSelection } from '../collections/selection.ts'
 import { TableLink } from '../collections/table-link.tsx'
-import { submitting, useAction } from '../elements/action.ts'
+import { submitting } from '../elements/action.tsx'
 import { Button, Fault, Refusal } from '../elements/components.tsx'
 import { countText, formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
@@ -43,14 +43,14 @@ interface FolderProps {
 }
 
 function Folder({ session, prefix }: FolderProps) {
-  const [page, setPage] = useState<TreePage | null>(null)
-  const { act, fault, isBusy } = useAction()
   const [search, setSearch] = useState('')
-  const load = async (from: StoredKey, before: TreePage['items']): Promise<void> => {
+  // "More" names the key at which the list continues.
+  const [from, setFrom] = useState<StoredKey>(prefix)
+  const load = async (): Promise<TreePage> => {
     const { items, next } = await listFolder(session.userKeys, prefix, { from, itemsMax, consistency: 'session' })
-    setPage({ items: [...before, ...items], next })
+    return { items: [...(page?.items ?? []), ...items], next }
   }
-  useEffect(() => act(() => load(prefix, [])), [])
+  const { data: page, error: fault } = usePolling(load, null, [from])
   const create = submitting<'name'>(({ name }) => (location.hash = `#/keys/at/${toPath(prefix + name)}`))
   return (
     <>
@@ -63,7 +63,7 @@ function Folder({ session, prefix }: FolderProps) {
           onInput={event => setSearch(event.currentTarget.value)}
         />
         {session.access.mayWriteSome(prefix) && (
-          <form onSubmit={create}>
+          <form autocomplete="off" onSubmit={create}>
             <input name="name" placeholder="new key" aria-label="New key" required />
             <button class="plain">Open</button>
           </form>
@@ -90,9 +90,7 @@ function Folder({ session, prefix }: FolderProps) {
               )
             )}
           </ul>
-          {page.next !== null && (
-            <Button text="More" disabled={isBusy} click={() => act(() => load(page.next!, page.items))} />
-          )}
+          {page.next !== null && <Button text="More" disabled={page.next === from} click={() => setFrom(page.next!)} />}
         </section>
       )}
       <LiveChanges session={session} prefix={prefix} />
@@ -107,8 +105,7 @@ interface SearchState {
 }
 
 function SearchResults({ session, prefix, text }: FolderProps & { readonly text: string }) {
-  const [state, setState] = useState<SearchState>({ found: [], seen: 0, isDone: false })
-  const run = async (signal: AbortSignal): Promise<void> => {
+  const run = async (signal: AbortSignal, showState: (state: SearchState) => void): Promise<void> => {
     // A pause, so that typing does not start a search for each letter.
     await new Promise(resolve => setTimeout(resolve, 200))
     const terms = { keysOnly: true, consistency: 'stale', signal } as const
@@ -116,7 +113,7 @@ function SearchResults({ session, prefix, text }: FolderProps & { readonly text:
     const add = (key: StoredKey): unknown => found.set(toPath(key), key)
     const matches = (name: string): boolean => name.toLowerCase().includes(text.toLowerCase())
     let seen = 0
-    const show = (isDone: boolean): void => setState({ found: [...found.values()], seen, isDone })
+    const show = (isDone: boolean): void => showState({ found: [...found.values()], seen, isDone })
     // The cluster finds the keys that begin with the text without reading the others.
     for await (const entry of session.userKeys.range({ ...terms, prefix: prefix + text, limit: foundMax }))
       add(storedKeyOf(entry))
@@ -131,8 +128,8 @@ function SearchResults({ session, prefix, text }: FolderProps & { readonly text:
     }
     show(true)
   }
-  const { error: fault } = usePolling(run, null, [])
-  const { found, seen, isDone } = state
+  const { data, error: fault } = usePolling(run, null, [])
+  const { found, seen, isDone } = data ?? { found: [], seen: 0, isDone: false }
   return (
     <section class="card">
       <Fault text={fault} />

@@ -3,7 +3,7 @@
 import { RecordPages, ReverseCheckbox } from '../collections/record-pages.tsx'
 import { recordsUnder } from '../collections/record-source.ts'
 import { changeSelection, parseSelection } from '../collections/selection.ts'
-import { submitting } from '../elements/action.ts'
+import { submitting } from '../elements/action.tsx'
 import type { ViewProps } from '../session/session.ts'
 import { Breadcrumbs } from './breadcrumbs.tsx'
 import { toPath } from './key-path.ts'
@@ -16,7 +16,7 @@ export function PrefixTable({ session: { userKeys }, path }: Pick<ViewProps, 'se
     <>
       <Breadcrumbs prefix={prefix} />
       <section key={prefix} class="card">
-        <form class="tools order" onSubmit={open}>
+        <form class="tools order" autocomplete="off" onSubmit={open}>
           <input type="search" name="prefix" aria-label="Prefix" placeholder="prefix" defaultValue={prefix} />
           <button class="plain">Open</button>
           <ReverseCheckbox selection={selection} />

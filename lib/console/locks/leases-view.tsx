@@ -1,18 +1,20 @@
-// The leases with their remaining time and their keys.
+// The leases of applications, with their remaining time and their keys.
 
 import { useMemo, useState } from 'preact/hooks'
 import { hasCode } from '../../base/errors/errors.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import type { LeaseInfo } from '../../client/client.ts'
-import { useAction } from '../elements/action.ts'
-import { Button, Refusal } from '../elements/components.tsx'
+import { useAction } from '../elements/action.tsx'
+import { Button, Fault, Refusal } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { displayKey, keyLabel, type StoredKey, toPath } from '../keys/key-path.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
-import { lockOfKey } from './lock-queues.ts'
+import { isInternalKey, lockOfKey } from './lock-queues.ts'
 
 const leasesMax = 200
+/** Only its keys show whose lease it is, and they cost a request. */
+const visitedMax = 10_000
 /** The keys of a lease with more are loaded when somebody asks for them. */
 const keysLoadedMax = 20
 const keysShown = 3
@@ -24,21 +26,24 @@ interface ShownLease extends LeaseInfo {
 type KnownLeases = Map<string | number, ShownLease>
 
 export function LeasesView({ session }: ViewProps) {
-  const known: KnownLeases = useMemo(() => new Map(), [session])
-  const { data, error } = usePolling(() => firstLeases(session, known).catch(ignoreDenial), 2_000, [session])
-  if (data === undefined) return <Refusal permission="admin" />
+  // Other permissions show other keys.
+  const known: KnownLeases = useMemo(() => new Map(), [JSON.stringify(session.access.readable)])
+  const load = async () => (await firstLeases(session, known).catch(ignoreDenial)) ?? ('denied' as const)
+  const { data, error } = usePolling(load, 2_000, [known])
+  if (data === 'denied') return <Refusal permission="admin" />
   if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  const { leases, isCut } = data
   return (
     <section class="card">
       <h2>Leases</h2>
-      {error !== null && <p class="warn">{error}</p>}
-      {data.length === 0 && <p class="quiet">There are no leases.</p>}
+      <Fault text={error} />
+      {isCut && <p class="warn">The list is cut after {countText(leases.length, 'lease')}, and there may be more.</p>}
+      {!isCut && leases.length === 0 && <p class="quiet">No application has a lease.</p>}
       <ul class="changes">
-        {data.map(lease => (
+        {leases.map(lease => (
           <Lease key={lease.idText ?? lease.id} session={session} lease={lease} />
         ))}
       </ul>
-      {data.length === leasesMax && <p class="quiet">Only the first {leasesMax} are shown.</p>}
     </section>
   )
 }
@@ -52,41 +57,50 @@ function ignoreDenial(error: unknown): undefined {
  * Reads the first leases, with their keys if they have few, because the keys show what a lease is for. A lease in
  * `known` with an unchanged key count is not read again, since the requests would count as traffic.
  */
-async function firstLeases({ db }: ConsoleSession, known: KnownLeases): Promise<readonly ShownLease[]> {
-  const leases: LeaseInfo[] = []
-  for await (const lease of db.leases.list()) {
-    leases.push(lease)
-    if (leases.length === leasesMax) break
+async function firstLeases({ db }: ConsoleSession, known: KnownLeases) {
+  const listed: LeaseInfo[] = []
+  for await (const lease of db.leases.list()) if (listed.push(lease) > visitedMax) break
+  const withKeys = async (lease: LeaseInfo): Promise<ShownLease> => {
+    if (lease.keyCount > keysLoadedMax) return { ...lease, keys: null }
+    const ref = lease.idText ?? lease.id
+    const before = known.get(ref)
+    if (before?.keyCount === lease.keyCount) return { ...lease, keys: before.keys }
+    const found = await db.leases.ttl(ref, { keys: true, consistency: 'session' }).catch(ignoreDenial)
+    return { ...lease, keys: found?.keys ?? [] }
   }
-  const shown = await Promise.all(
-    leases.map(async lease => {
-      if (lease.keyCount > keysLoadedMax) return { ...lease, keys: null }
-      const ref = lease.idText ?? lease.id
-      const before = known.get(ref)
-      if (before?.keyCount === lease.keyCount) return { ...lease, keys: before.keys }
-      const found = await db.leases.ttl(ref, { keys: true, consistency: 'session' }).catch(ignoreDenial)
-      return { ...lease, keys: found?.keys ?? [] }
-    })
-  )
+  const visited: ShownLease[] = []
+  const shown: ShownLease[] = []
+  for (let at = 0; at < visitedMax && shown.length <= leasesMax; at += leasesMax) {
+    const batch = await Promise.all(listed.slice(at, at + leasesMax).map(withKeys))
+    visited.push(...batch)
+    shown.push(...batch.filter(({ keys }) => !keys?.length || !keys.map(displayKey).every(isInternalKey)))
+  }
   known.clear()
-  for (const lease of shown) known.set(lease.idText ?? lease.id, lease)
-  return shown
+  for (const lease of visited) known.set(lease.idText ?? lease.id, lease)
+  return { leases: shown.slice(0, leasesMax), isCut: shown.length > leasesMax || listed.length > visitedMax }
 }
 
 function Lease({ session, lease }: { readonly session: ConsoleSession; readonly lease: ShownLease }) {
   /** All keys, after somebody has asked for them. */
   const [asked, setAsked] = useState<readonly StoredKey[] | null>(null)
-  const { act, fault } = useAction()
+  const { act } = useAction()
   const { id, idText, ttl, remaining, keyCount } = lease
   const ref = idText ?? id
   const keys = asked ?? lease.keys?.slice(0, keysShown) ?? []
-  const show = (): void => act(async () => setAsked((await session.db.leases.ttl(ref, { keys: true }))?.keys ?? []))
+  const show = (): void =>
+    act(`Read the keys of lease ${ref}`, async () =>
+      setAsked((await session.db.leases.ttl(ref, { keys: true }))?.keys ?? [])
+    )
   const { access } = session
   const named = asked ?? lease.keys
   const isHidden = named?.length === 0 && keyCount > 0
   const mayRevoke = !isHidden && access.mayWriteSome('') && (named ?? []).every(key => access.may('write', { key }))
   const revoke = (): void =>
-    act(() => session.db.leases.revoke(ref), `Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`)
+    act(
+      `Revoke lease ${ref}`,
+      () => session.db.leases.revoke(ref),
+      `Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`
+    )
   return (
     <li>
       <div class="names">
@@ -108,7 +122,6 @@ function Lease({ session, lease }: { readonly session: ConsoleSession; readonly 
       </span>
       <span class="quiet">lease {ref}</span>
       {mayRevoke && <Button text="Revoke" click={revoke} />}
-      {fault !== null && <span class="bad">{fault}</span>}
     </li>
   )
 }

@@ -1,6 +1,7 @@
 // Reads who holds the locks, semaphores and elections of a namespace, and who waits for them.
 import type { Client, Entry, Holder, LockKind } from '../../client/client.ts'
 import { holderOf } from '../../client/lock/holder.ts'
+import { receiptKeys } from '../../undo/writes/receipt.ts'
 
 interface Contender extends Holder {
   readonly value: Uint8Array
@@ -34,6 +35,11 @@ export function lockOfKey(key: string): LockKey | null {
   return kind === 'lock' || kind === 'semaphore' || kind === 'election' ? { namespace, kind, name, rest } : null
 }
 
+/** Whether stretto keeps this key for itself. That includes the locks of a queue's workers, and no other lock. */
+export function isInternalKey(key: string): boolean {
+  return key.includes('\0jobqueue\0') || receiptKeys.includes(key)
+}
+
 /** @param namespace - The prefix of the keys; empty for those outside of namespaces. */
 export async function loadQueues(db: Client<Uint8Array>, namespace: string): Promise<readonly ShownQueue[]> {
   const kinds = ['election', 'lock', 'semaphore'] as const
@@ -44,6 +50,7 @@ export async function loadQueues(db: Client<Uint8Array>, namespace: string): Pro
 async function loadKind(db: Client<Uint8Array>, namespace: string, kind: LockKind): Promise<readonly ShownQueue[]> {
   const queues = new Map<string, { entry: Entry<Uint8Array>; group: string }[]>()
   for await (const entry of db.range({ prefix: `${namespace}\0${kind}\0` })) {
+    if (isInternalKey(entry.key)) continue
     const { name, rest } = lockOfKey(entry.key.slice(namespace.length))!
     if (!queues.has(name) && queues.size === queuesMax) break
     const entries = queues.get(name) ?? []

@@ -1,5 +1,5 @@
 // Asks for a user and password, or a token.
-import { submitting, useAction } from '../elements/action.ts'
+import { submitting, useAction } from '../elements/action.tsx'
 import { Fault } from '../elements/components.tsx'
 import type { ConsoleLogin } from './session.ts'
 
@@ -11,7 +11,7 @@ interface LoginFormProps {
 export function LoginForm({ fault, login }: LoginFormProps) {
   const { act, isBusy } = useAction()
   const submit = submitting<'user' | 'secret'>(({ user, secret }) =>
-    act(() => login(user === '' ? { token: secret.trim() } : { user, password: secret }))
+    act('Log in', () => login(user === '' ? { token: secret.trim() } : { user, password: secret }))
   )
   return (
     <form class="card login" onSubmit={submit}>

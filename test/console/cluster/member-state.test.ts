@@ -1,6 +1,6 @@
 // The state of the cluster as the console shows it, depending on what the browser reaches.
 import { t } from 'tap'
-import { type ClusterState, loadCluster, resilienceOf } from '../../../lib/console/cluster/member-state.ts'
+import { type ClusterState, headlineOf, loadCluster } from '../../../lib/console/cluster/member-state.ts'
 import type { NodeStatus } from '../../../lib/node/status.ts'
 import type { MemberStatus } from '../../../lib/protocol/admin.ts'
 
@@ -15,6 +15,7 @@ const healthy = {
   members: listed,
   stuckVoters: [],
   silentVoters: [],
+  differing: [],
   reasons: []
 }
 
@@ -112,7 +113,7 @@ t.test('a cluster without a leader is never shown in green', async t => {
   const members = listed.map(member => ({ ...member, leader: member.id === 'n2', silentMs: 10, lacks: 0 }))
   const own = { ready: false, leader: null, reasons: ['no leader is known'] }
   const electing = await load({ own, others: ['n2', 'n3'] })
-  t.strictSame(resilienceOf(electing), { level: 'bad', text: 'No leader: writes and linearizable reads wait' })
+  t.strictSame(headlineOf(electing), { level: 'bad', text: 'No leader: writes and linearizable reads wait' })
   t.equal((await load({ members, own, others: ['n3'] })).members[1]?.text, 'unreachable', 'the leader has just failed')
   t.equal((await load({ members, own, others: ['n2'] })).leader, 'n2', 'only the node of the page has lost it')
 })
@@ -138,7 +139,24 @@ t.test('only a cluster that survives a failure is shown in green', async t => {
     [3, -1, 'bad', 'No majority: writes and linearizable reads wait'],
     [3, null, 'quiet', 'Available, but not all voters are visible from here']
   ] as const
-  for (const [voters, tolerates, level, text] of levels) t.same(resilienceOf({ voters, tolerates }), { level, text })
+  const state = await load({ others: ['n2', 'n3'] })
+  for (const [voters, tolerates, level, text] of levels)
+    t.same(headlineOf({ ...state, voters, tolerates }), { level, text })
+})
+
+t.test('the headline warns whenever a member does', async t => {
+  const members = listed.map(member => ({ ...member, leader: member.id === 'n2', silentMs: 10, lacks: 0 }))
+  const headline = async (reached: Reached) => headlineOf(await load({ members, others: ['n2'], ...reached }))
+  const warning = (causes: string) => ({ level: 'warn', text: `Survives 1 failure. Check ${causes}` })
+  const failing = { failedSave: 'the state has a cycle' }
+  t.strictSame(
+    await headline({ own: failing, leading: failing }),
+    warning('n1 (cannot save its state), n2 (cannot save its state)')
+  )
+  t.strictSame(await headline({ own: { space: 'scarce', freeBytes: 0 } }), warning('n1 (0 B of disk space left)'))
+  const learner = { ...members[0]!, id: 'n4', address: 'n4:7001', role: 'learner', silentMs: 60_000 } as const
+  t.strictSame(await headline({ members: [...members, learner] }), warning('n4 (unreachable for 1m 0s)'))
+  t.equal(headlineOf(await load({ own: failing })).level, 'warn', 'also if some members are not visible')
 })
 
 t.test('a stuck voter counts as failed, whichever node reports it', async t => {

@@ -3,6 +3,8 @@ import { t } from 'tap'
 import { textOrNull } from '../../../lib/console/elements/format.ts'
 import { editText, isJson, prettyText } from '../../../lib/console/keys/edited-text.ts'
 
+const inTextArea = (text: string): string => text.replaceAll(/\r\n?/g, '\n')
+
 t.test('JSON is shown with line breaks', async t => {
   t.equal(
     prettyText('{"a": [1, 2.5],\n"b c":"d  \\" e"}'),
@@ -38,8 +40,8 @@ t.test('JSON in one line is edited with line breaks, and stored in its form', as
   for (const [stored, changed] of forms) {
     const { shown, toStored } = editText(stored)
     t.match(shown, /^[{[]\n {2}/, stored)
-    t.equal(toStored(shown), stored)
-    t.equal(toStored(shown.replace('true', 'false')), changed)
+    t.equal(toStored(inTextArea(shown)), stored)
+    t.equal(toStored(inTextArea(shown).replace('true', 'false')), changed)
   }
   const long = 123_456_789_012_345_678n
   t.equal(editText('{"id":1}').toStored(`{\n  "id": ${long}\n}`), `{"id":${long}}`, 'an edit keeps all digits')
@@ -55,12 +57,16 @@ t.test('JSON with line breaks of its own, and any other text, is edited as it is
   t.same(['{"a":1}', '[]', 'a', '21', ''].map(isJson), [true, true, false, false, false])
 })
 
-t.test('a line end that the editor does not show stays, whatever the edit is', async t => {
+t.test('the editor shows a final line end, and stores one only if the edit has it', async t => {
   for (const end of ['\n', '\r\n']) {
     for (const stored of ['5', 'true', 'null', '"a"', '{"a":1}', '[]']) {
       const { shown, toStored } = editText(stored + end)
-      t.equal(toStored(shown), stored + end)
-      for (const edited of ['6', '6\n']) t.equal(toStored(edited), `6${end}`)
+      t.ok(shown.endsWith(end))
+      t.equal(toStored(inTextArea(shown)), stored + end)
+      for (const edited of ['hello', '6', '{"b":2}', '']) {
+        t.equal(toStored(edited), edited)
+        t.equal(toStored(`${edited}\n`), edited + end)
+      }
     }
   }
 })

@@ -1,0 +1,76 @@
+// Runs what the user asks for with a button or a form, and shows each outcome at the lower edge of the window.
+import { type ComponentChildren, createContext } from 'preact'
+import { useContext, useEffect, useMemo, useState } from 'preact/hooks'
+import { errorText } from '../../base/errors/usage-error.ts'
+import { Button } from './components.tsx'
+
+/** Does the work after the user has confirmed `question`. `name` is an imperative, such as `Delete the job 7`. */
+export type Act = (name: string, work: () => Promise<unknown>, question?: string) => void
+
+/** Work that fails with this error was cancelled by the user, and has no outcome. */
+export const cancellation = new Error('the action was cancelled')
+
+interface Outcome {
+  readonly level: 'quiet' | 'good' | 'bad'
+  readonly text: string
+}
+
+const successShownMs = 4_000
+
+const ChangeOutcomes = createContext<(change: (shown: readonly Outcome[]) => readonly Outcome[]) => void>(() => {})
+
+/** The outcomes outlast the view, row or dialog in which their actions began. */
+export function WithOutcomes({ children }: { readonly children: ComponentChildren }) {
+  const [outcomes, change] = useState<readonly Outcome[]>([])
+  return (
+    <ChangeOutcomes.Provider value={change}>
+      {children}
+      <footer aria-live="polite">
+        {outcomes.map((outcome, at) => (
+          <p key={at} class={`card ${outcome.level}`}>
+            {outcome.text}
+            {outcome.level === 'bad' && <Button text="Dismiss" click={() => change(outcomes.toSpliced(at, 1))} />}
+          </p>
+        ))}
+      </footer>
+    </ChangeOutcomes.Provider>
+  )
+}
+
+/** `ended` is also called after a failure, which may have changed something too. `left` aborts with the component. */
+export function useAction(ended?: () => void): { act: Act; isBusy: boolean; left: AbortSignal } {
+  const change = useContext(ChangeOutcomes)
+  const replace = (old: Outcome, ...next: Outcome[]): void =>
+    change(shown => shown.flatMap(each => (each === old ? next : each)))
+  const leaving = useMemo(() => new AbortController(), [])
+  useEffect(() => () => leaving.abort(cancellation), [])
+  const [isBusy, setBusy] = useState(false)
+  const run = async (name: string, work: () => Promise<unknown>): Promise<void> => {
+    const running: Outcome = { level: 'quiet', text: `${name} …` }
+    const done: Outcome = { level: 'good', text: `${name}: done.` }
+    change(shown => [...shown.filter(({ level }) => level === 'quiet'), running])
+    setBusy(true)
+    try {
+      await work()
+      replace(running, done)
+      setTimeout(() => replace(done), successShownMs)
+    } catch (error) {
+      if (error === cancellation) replace(running)
+      else replace(running, { level: 'bad', text: `${name}: ${errorText(error)}` })
+    }
+    setBusy(false)
+    ended?.()
+  }
+  const act: Act = (name, work, question) => {
+    if (question === undefined || confirm(question)) void run(name, work)
+  }
+  return { act, isBusy, left: leaving.signal }
+}
+
+/** Returns the `onSubmit` of a form, which passes on the texts of its fields. */
+export function submitting<Name extends string>(use: (fields: Readonly<Record<Name, string>>) => void) {
+  return (event: SubmitEvent): void => {
+    event.preventDefault()
+    use(Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement)) as Record<Name, string>)
+  }
+}
