@@ -1,5 +1,5 @@
 // A restart of a `jsonMachine` cannot be told from outside, and each replica begins with the same initial state.
-import { strictEqual } from 'node:assert'
+import { rejects, strictEqual } from 'node:assert'
 import fc from 'fast-check'
 import { t } from 'tap'
 import type { JsonMachine } from '../../../lib/machine/json-machine.ts'
@@ -8,8 +8,11 @@ import {
   changeGraph,
   describeGraph,
   type GraphCommand,
+  graphClasses,
   graphCommands,
-  graphOf
+  graphOf,
+  instanceCommands,
+  isSavable
 } from '../../helpers/machine/object-graphs.ts'
 import { reportCases } from '../../tools/runner/property-cases.ts'
 
@@ -59,6 +62,47 @@ void t.test('a machine with restarts, snapshots and restores answers exactly as 
     }
   })
   await t.resolves(fc.assert(property, { numRuns }))
+  reportCases(t, numRuns)
+})
+
+class GraphHolder {
+  readonly graph: object
+  readonly self = [this]
+  constructor(graph: object) {
+    this.graph = graph
+  }
+  apply(command: GraphCommand): string {
+    changeGraph(this.graph, command)
+    return this.query()
+  }
+  query(): string {
+    return `${this.self[0] === this} ${describeGraph(this.graph)}`
+  }
+}
+
+void t.test('so does a machine with instances and without `save`, whose saves fail only if they must', async t => {
+  const seeds = fc.array(instanceCommands, { maxLength: 15, size: 'max' }).filter(seed => isSavable(graphOf(seed)))
+  const steps = fc.array(fc.tuple(interruptions, instanceCommands), { maxLength: 40, size: 'max' })
+  const numRuns = 150
+  const counts = { savable: 0, unsavable: 0 }
+  const property = fc.asyncProperty(seeds, steps, async (seed, history) => {
+    const undisturbed = new GraphHolder(graphOf(seed))
+    const log: unknown[] = [theSwitch]
+    const replica = new MemoryReplica(() => new GraphHolder(graphOf(seed)), log, { classes: graphClasses })
+    const snapshots: Uint8Array[] = []
+    await replica.catchUp()
+    for (const [kinds, command] of history) {
+      const canSave = isSavable(undisturbed.graph)
+      counts[canSave ? 'savable' : 'unsavable']++
+      if (!canSave) await rejects(replica.save(), /is an instance of Unlisted|has a getter total|is part of a cycle/)
+      await interrupt(replica, canSave ? kinds : kinds.filter(kind => kind === 'restart'), snapshots)
+      strictEqual(await replica.query(), undisturbed.query())
+      log.push(command)
+      strictEqual(await replica.catchUp(), undisturbed.apply(command))
+    }
+  })
+  await t.resolves(fc.assert(property, { numRuns }))
+  t.ok(counts.savable > 500 && counts.unsavable > 50, JSON.stringify(counts))
   reportCases(t, numRuns)
 })
 

@@ -1,0 +1,207 @@
+// An entry of `classes` restores the instances of its class, or is refused with a remedy that loses nothing.
+import { transformSync } from 'esbuild'
+import { t } from 'tap'
+import { jsonMachine } from '../../../lib/machine/json-machine.ts'
+import type { AnyClass, Classes } from '../../../lib/machine/saved-state/classes.ts'
+
+/** A machine without `save` and `load`. */
+class Holder {
+  value: unknown = null
+  apply(): void {}
+  query(): unknown {
+    return this.value
+  }
+}
+
+class LoadingHolder extends Holder {
+  save(): unknown {
+    return this.value
+  }
+  load(value: unknown): void {
+    this.value = value
+  }
+}
+
+function saved(value: unknown, classes: Classes, machine = new Holder()): Uint8Array {
+  const wrapper = jsonMachine(machine, { classes })
+  machine.value = value
+  return wrapper.save()
+}
+
+function loaded(bytes: Uint8Array, classes: Classes, machine = new Holder()): unknown {
+  jsonMachine(machine, { classes }).load(bytes)
+  return machine.value
+}
+
+const restarted = <Value>(value: Value, classes: Classes): Value => loaded(saved(value, classes), classes) as Value
+
+async function compiled(
+  source: string,
+  target: string,
+  minify: boolean
+): Promise<new () => { add(n: number): number }> {
+  const { code } = transformSync(`export default ${source}`, { target, minify, format: 'esm' })
+  return (await import(`data:text/javascript,${encodeURIComponent(code)}`)).default
+}
+
+class Price {
+  readonly cents: number
+  constructor(cents: number) {
+    this.cents = cents
+  }
+  toJSON(): string {
+    return `${this.cents} ct`
+  }
+}
+const convertedPrice = { type: Price, save: (price: Price) => price.cents, load: (cents: number) => new Price(cents) }
+
+void t.test('an instance keeps its class and the fields that `toJSON` hides, and no constructor runs', async t => {
+  const calls: string[] = []
+  class Card extends Price {
+    constructor(cents: number) {
+      super(cents)
+      calls.push('constructor')
+    }
+  }
+  const cards = [new Card(5), new Price(7)]
+  const copy = restarted(cards, { Price, Card })
+  t.strictSame(copy, cards)
+  t.strictSame(calls, ['constructor'])
+  t.throws(() => saved(cards, { Price }), /`state.value\[…\]` is an instance of Card/, 'a subclass needs an entry')
+})
+
+void t.test('a class whose content is not in its fields needs the two functions', async t => {
+  class Status {
+    static readonly open = new Status()
+    readonly code = 1
+  }
+  class Currency {
+    static readonly all = new Map([['eur', new Currency()]])
+    readonly code = 1
+  }
+  class Frozen {
+    constructor() {
+      Object.freeze(this)
+      this.#check()
+    }
+    #check(): void {}
+  }
+  class Named {
+    constructor(name: string) {
+      this.#check(name)
+    }
+    #check(name: string): string {
+      return name.trim()
+    }
+  }
+  const faults: [AnyClass, string][] = [
+    [RegExp, 'has the content of a built-in class'],
+    [class extends Map {}, 'has the content of a built-in class'],
+    [Status, 'has constants'],
+    [
+      class extends Status {
+        static readonly closed = [new this()]
+      },
+      'has constants'
+    ],
+    [Currency, 'has constants'],
+    [Frozen, 'has private methods'],
+    [Named, 'has private methods']
+  ]
+  for (const [Entry, fault] of faults)
+    t.throws(() => saved(null, { Entry }), { code: 'BAD_REQUEST', message: `the class Entry ${fault}` })
+})
+
+void t.test('a malformed list is refused', async t => {
+  const lists: [unknown, RegExp][] = [
+    [[Price], /classes must be an object/],
+    [{ Price: undefined }, /classes.Price must be a class/],
+    [{ Price: () => {} }, /classes.Price must be a class/],
+    [{ Price: { type: Price, save: String } }, /classes.Price needs the functions/]
+  ]
+  for (const [classes, message] of lists) t.throws(() => saved(null, classes as Classes), message)
+})
+
+for (const target of ['es2020', 'es2022']) {
+  for (const minify of [false, true]) {
+    void t.test(`private members that are compiled for ${target}${minify ? ' and minified' : ''}`, async t => {
+      const withField = 'class { #sum = 0; add(n) { return this.#sum += n } equals(a) { return this.#sum === a.#sum } }'
+      const Hidden = await compiled(withField, target, minify)
+      t.throws(() => saved(null, { Hidden }), /has private fields/)
+      const keeping = [
+        'class { sum = 0; #rounded(n) { return Math.round(n) } add(n) { return this.sum += this.#rounded(n) } }',
+        'class { sum = 0; add(n) { Reflect.set(this, "sum", this.sum + n); return this.sum } }',
+        `class { sum = 0; add(n, m) { log(this, m); return add(this, n) } try(n, m) { return [add(this, m), log(this, n)] } }
+          function add(to, n) { return to.sum += n } function log(each, text) { each.text = text }`
+      ]
+      for (const source of keeping) {
+        const Sum = await compiled(source, target, minify)
+        const sum = new Sum()
+        sum.add(5)
+        t.equal(restarted(sum, { Sum }).add(2), 7)
+      }
+    })
+  }
+}
+
+void t.test('each remedy respects a `load` that has got the result of `toJSON` so far', async t => {
+  class Secret extends Price {
+    readonly #pin = 1
+    matches(pin: number): boolean {
+      return pin === this.#pin
+    }
+  }
+  const remedy = /as `{ type, save, load }`, where .* `load` returns what the `load` of the machine expects$/
+  t.throws(() => saved(new Price(1), {}, new LoadingHolder()), remedy)
+  t.throws(() => saved(null, { Price }, new LoadingHolder()), remedy)
+  t.throws(() => saved(null, { Secret }, new LoadingHolder()), remedy)
+  t.throws(() => saved(null, { Secret }), /`load` returns the instance or constant$/)
+})
+
+void t.test('the first entry of a class saves, and the others still load', async t => {
+  const [short, long] = [saved(new Price(5), { Price }), saved(new Price(5), { Price: convertedPrice })]
+  t.throws(() => loaded(short, { Cost: Price }), /need the entry `Price` in `classes`$/)
+  t.throws(() => loaded(short, { Price: convertedPrice }), /as in `{ Price2: { type, save, load }, Price }`/)
+  t.throws(() => loaded(long, { Price }), /as in `{ Price2: Price, Price: { type, save, load } }`/)
+  const both = { Price2: convertedPrice, Price }
+  t.strictSame(loaded(short, both), new Price(5))
+  t.strictSame(saved(new Price(5), both), saved(new Price(5), { Price2: convertedPrice }))
+  t.doesNotThrow(() => saved(null, both, new LoadingHolder()), 'an entry that only loads may have `toJSON`')
+  const url = { type: URL, save: String, load: (href: string) => new URL(href) }
+  t.throws(() => saved(null, { URL2: url, URL }), /classes.URL cannot restore private fields: list the former class/)
+})
+
+void t.test('a converter that throws fails the load with the name of its class', async t => {
+  const bytes = saved(new Price(5), { Price: convertedPrice })
+  const classes = { Price: { ...convertedPrice, load: (text: string) => new Price(Number(text.trim())) } }
+  t.throws(() => loaded(bytes, classes), /^the class Price cannot load an instance: text.trim is not a function/)
+})
+
+void t.test('a `save` that returns another instance of its class fails before the heap is full', async t => {
+  class Recent extends Array<number> {}
+  const classes = { Recent: { type: Recent, save: (list: Recent) => list.slice(), load: (list: []) => list } }
+  t.throws(() => saved(Recent.of(1), classes), /let `classes.Recent.save` return no instance of its class/)
+})
+
+void t.test('a converter that would merge two keys fails the load', async t => {
+  const flattening = { Price: { ...convertedPrice, load: (cents: number) => cents } }
+  const prices = [new Price(5), new Price(5), new Price(7)]
+  for (const collection of [new Set(prices), new Map(prices.map((price, at) => [price, at]))]) {
+    const bytes = saved(collection, flattening)
+    t.throws(() => loaded(bytes, flattening), /gives two keys of a Map or Set one value/)
+    t.strictSame(loaded(bytes, { Price: convertedPrice }), collection)
+  }
+  t.strictSame(
+    restarted(
+      new Map([
+        [1, prices[0]],
+        [2, prices[1]]
+      ]),
+      flattening
+    ),
+    new Map([
+      [1, 5],
+      [2, 5]
+    ])
+  )
+})
