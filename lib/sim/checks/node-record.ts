@@ -28,6 +28,8 @@ export class NodeRecord {
   applied: Index = 0
   /** The last term that it has led; 0 for none. */
   ledTerm: Term = 0
+  /** Since when it has led during its replay although another voter could serve; null if it does not. */
+  blocksSince: number | null = null
   /** The boot number of its present run. */
   boot = 0
   /** The log at the end of the last run. */
@@ -128,6 +130,7 @@ export class NodeRecord {
     this.commit = 0
     this.applied = 0
     this.ledTerm = 0
+    this.blocksSince = null
     this.matches.clear()
     this.rejectedIn = null
   }
