@@ -189,3 +189,70 @@ t.test('a certificate can add its own user, is limited by its roles, and recover
   await root.auth.setPassword('root', 'found')
   t.equal(await outcomeOf(client({ tls: { ca: tls.ca }, user: 'root', password: 'found' }).get('cards/a')), 'allowed')
 })
+
+/** A closed node, and the outcomes of a certificate's requests for keys that the role `page` does not cover. */
+async function nodeWithCertificate(t: Test) {
+  const authority = await TestAuthority.create()
+  const cluster = await clusterOf(t, { tls: await authority.node('n0'), requireAuth: true })
+  const tls = await authority.client('page')
+  const connected = cluster.client({ tls })
+  await connected.put('config/a', '1')
+  const outcomes = async (): Promise<unknown[]> => {
+    const calls = [connected, cluster.client({ tls, token: 'wrong' })].flatMap(db => [
+      db.get('cards/a'),
+      db.put('cards/a', '1')
+    ])
+    const codes = await Promise.all(calls.map(outcomeOf))
+    const [response] = (await once(get(`https://${cluster.address}/snapshot`, tls), 'response')) as [IncomingMessage]
+    return [...new Set(codes), response.resume().statusCode]
+  }
+  return { auth: cluster.db.auth, connected, outcomes }
+}
+
+t.test('a certificate gains nothing when its user loses the last role or is deleted', async t => {
+  const { auth, outcomes } = await nodeWithCertificate(t)
+  await auth.revokeRole('page', 'page')
+  t.strictSame(await outcomes(), [denied, 403], 'without its role')
+  await auth.deleteUser('page')
+  t.strictSame(await outcomes(), ['UNAUTHENTICATED', 401], 'without its user')
+  await auth.addUser('page', null)
+  t.strictSame(await outcomes(), [denied, 403], 'with a new user of that name')
+  await auth.grantRole('page', 'root')
+  t.strictSame(await outcomes(), ['allowed', 200])
+})
+
+t.test('the deletion of its user ends the watch of a certificate', async t => {
+  const { auth, connected } = await nodeWithCertificate(t)
+  const watch = connected.watch({ prefix: 'config/', fromRevision: 1 })[Symbol.asyncIterator]()
+  await watch.next()
+  const next = outcomeOf(watch.next())
+  await auth.deleteUser('page')
+  t.equal(await next, 'UNAUTHENTICATED')
+})
+
+t.test('an administrator who deletes the user of their own certificate keeps full access', async t => {
+  const { auth, connected, outcomes } = await nodeWithCertificate(t)
+  await auth.grantRole('page', 'root')
+  await connected.auth.deleteUser('page')
+  t.strictSame(await outcomes(), ['allowed', 200])
+})
+
+t.test('an etcd watch from the time with users ends with its user, also after they were disabled', async t => {
+  const { db, address, token, client } = await clusterOf(t, { peerSecret, requireAuth: true })
+  await db.auth.addUser('root', null)
+  await db.auth.grantRole('root', 'root')
+  const root = client({ token: await db.auth.createToken('root', { user: 'root' }) })
+  await db.auth.enable()
+  const socket = new WebSocket(`ws://${address}/v3/watch`, { headers: { authorization: token } })
+  t.teardown(() => socket.terminate())
+  const answers: string[] = []
+  socket.on('message', (bytes: Buffer) => answers.push(bytes.toString()))
+  await once(socket, 'open')
+  socket.send(JSON.stringify({ create_request: { key: base64('config/a') } }))
+  await until('the watch is created', () => answers.length === 1)
+  await root.auth.disable()
+  await root.auth.deleteUser('page')
+  await root.put('config/a', 'secret')
+  await until('the watch answers again', () => answers.length === 2)
+  t.strictSame(Object.keys(JSON.parse(answers[1]!) as object), ['error'])
+})
