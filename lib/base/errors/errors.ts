@@ -101,7 +101,8 @@ const codesOfUnknownFate: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * - `older-release`: a member runs a release that does not support this call.
  * - `invalid-input`: the input of a defined machine's command or query fails its schema, or cannot be sent.
  * - `unknown-name`: the release on the node has no such command or query.
- * - `rule-failed`: the command or query has a bug, which the node has logged.
+ * - `rule-failed`: the command or query has a bug, which the node has logged; or `apply` of a `jsonMachine` has thrown
+ *   an error that is no `Refusal`.
  * - `rule-suspended`: the command or query has blocked a leader, which refuses it for a while.
  * - `result-gone`: the command was applied, but its result is lost.
  * - `key-reused`: the idempotency key has succeeded with another command or input.
