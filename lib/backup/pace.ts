@@ -26,7 +26,7 @@ export interface BackupPace {
   readonly retentionMs: number
   /**
    * A new full backup is due when the log since the last one exceeds both this size and the size of that backup.
-   * Ephemeral clusters use a quarter of this size (`logLimitsAfter`).
+   * Ephemeral clusters use a quarter of this size (`logLimitsAfter`). A mere restart renews no larger state.
    */
   readonly logBytesMin: number
   /** A new full backup is also due when the last one is this old. */
@@ -81,7 +81,7 @@ export function pauseAfterFaults({ uploadMs }: BackupPace, faults: number): numb
 }
 
 /** Returns the waits that are fractions of the main intervals. The comments give their lengths at the usual pace. */
-export function shortWaits({ headMs, uploadMs }: BackupPace) {
+export function shortWaits({ headMs, uploadMs, stateMsMax }: BackupPace) {
   return {
     /** How often an ephemeral node checks whether its run has begun, so that it gets its lease early: 63 ms. */
     runPollMs: headMs / 64,
@@ -105,6 +105,8 @@ export function shortWaits({ headMs, uploadMs }: BackupPace) {
     firstRecordPollMs: uploadMs / 64,
     /** How often a leader checks whether the voters have agreed on the time: 31 ms. */
     clockPollMs: uploadMs / 64,
+    /** How long a restored ephemeral cluster may postpone its first full backup: 30 min. */
+    firstFullBackupMs: stateMsMax / 48,
     /** The pause between a full backup and the next upload, unless the node is ephemeral: 0.25 s. */
     afterFullBackupMs: uploadMs / 8,
     /** The pause after a failed upload of an ephemeral leader: 1 s. */

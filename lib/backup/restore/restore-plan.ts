@@ -222,7 +222,9 @@ async function planTime(
     if (stepMs > 0) doubt = `its dates go back by ${formatDuration(stepMs)}, so a clock was wrong`
     if (time <= (content.head?.disputedUntil ?? -1)) dispute = "the voters' clocks have disagreed"
     if (places.length > 1) break
-    const plan = await (stepMs === 0 ? cutInRange(store, content, time) : cutAtPlace(store, content, places[0], time))
+    const plan = await (stepMs === 0
+      ? (cutInRange(store, content, time) ?? cutOnParent(store, lineage, content, time))
+      : cutAtPlace(store, content, places[0], time))
     if (plan === null) continue
     const reason = doubt ?? dispute
     if (reason !== null)
@@ -246,6 +248,27 @@ function cutInRange(store: ObjectStore, content: GenerationContent, time: number
   return state === undefined ? null : cutAtTime(store, content, state, time)
 }
 
+/** Plans a time before the first full backup of an ephemeral cluster. Returns null unless its log passes that time. */
+async function cutOnParent(
+  store: ObjectStore,
+  lineage: Lineage,
+  content: GenerationContent,
+  time: number
+): Promise<RestorePlan | null> {
+  const { generation, states, idleUntil } = content
+  const base = baseOf(generation)
+  if (base === null || time < generation.time || states.some(each => each.time <= time)) return null
+  const logs = followLog(await listLogs(store, generation, base.index), base)
+  const end = logs.at(-1)
+  if (![...logs, ...idleUntil, ...states].some(each => each.index <= (end?.index ?? 0) && each.time >= time))
+    return null
+  return planOnParent(
+    store,
+    lineage,
+    await cutAtTime(store, { ...content, logs }, { ...base, time: generation.time }, time)
+  )
+}
+
 /** Plans a time between two objects, whatever the dates of the others are. Returns null unless a range has both. */
 function cutAtPlace(
   store: ObjectStore,
@@ -265,12 +288,12 @@ function cutAtPlace(
 }
 
 /** Ends the plan before the first block that was written after `time`. */
-async function cutAtTime(
+async function cutAtTime<Start extends ObjectPosition>(
   store: ObjectStore,
   content: GenerationContent,
-  state: StateObject,
+  state: Start,
   time: number
-): Promise<RestorePlan> {
+): Promise<Omit<RestorePlan, 'state'> & { readonly state: Start }> {
   const { generation } = content
   const logs = followLog(content.logs, state)
   const at = logs.findIndex(log => log.time > time)

@@ -87,6 +87,8 @@ export class ColdStart {
    * because a platform that kills instances which start slowly would otherwise never get a ready one.
    */
   isFullBackupOverdue = false
+  /** The index of the full backup that this node has restored; null for none, or if the next one is overdue. */
+  restoredStateIndex: number | null = null
   readonly #parts: ColdStartParts
   /** Set while this node restarts to restore the backup itself, because no leader of this cluster has sent the data. */
   #beginsAgain: BootstrappedCluster | null = null
@@ -166,6 +168,7 @@ export class ColdStart {
       retried(parts, async () => {
         const plan = await planBranch(store, [], parent)
         this.isFullBackupOverdue = stagesOf(plan).length % generationsPerFullBackup === 0
+        this.restoredStateIndex = this.isFullBackupOverdue ? null : plan.state.index
         return restore(parts, plan, { cluster, disk, level, revision, reached })
       })
     )
