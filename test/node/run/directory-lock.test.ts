@@ -32,6 +32,15 @@ t.test('a second process is kept out after the application has read the lock fil
   t.ok(isFree(dataDir))
 })
 
+t.test('the lock needs no thread, which would cost more than the rest of a start', { skip }, async t => {
+  const dataDir = t.testdir({ log: {} })
+  let threads = 0
+  const count = (): number => threads++
+  process.on('worker', count)
+  t.teardown(() => void process.off('worker', count))
+  t.strictSame([await withLock(dataDir, async () => isFree(dataDir)), threads], [false, 0])
+})
+
 t.test('a node starts under a lock of the whole directory', { skip }, async t => {
   const dataDir = t.testdir({})
   const descriptor = openSync(dataDir, 'r')
