@@ -12,7 +12,7 @@ import { check } from '../../../lib/sim/oracle/violation.ts'
 import { blockKey, readIndexedBlock } from '../../../lib/storage/log/block-index.ts'
 import { commandResultAt, fateOfStatus } from '../machine/command-results.ts'
 import { proposalOf, Tally } from '../machine/counting-machine.ts'
-import { machinesWithoutSwitch } from './memory-machines.ts'
+import { memoryMachines } from './memory-machines.ts'
 
 /** A result that may be pending. */
 export interface Pending<T> {
@@ -37,8 +37,7 @@ export class Scenario {
   readonly #serials = new Map<number, number>()
 
   constructor(options: Partial<SimClusterOptions> & Pick<SimClusterOptions, 'seed' | 'nodes'>) {
-    // Scenarios count the entries of the log, so each write must add exactly one.
-    const machine = machinesWithoutSwitch(() => new Tally())
+    const machine = memoryMachines(() => new Tally())
     const spectator: ClusterObserver = {
       sent: envelope => this.onSent(envelope),
       warn: (node, line) => void this.lines.push(`${node.id}: ${line}`)

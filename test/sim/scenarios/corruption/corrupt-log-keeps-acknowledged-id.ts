@@ -20,32 +20,33 @@ export async function scenario(): Promise<void> {
   const shared = c.node!.raft.status.last.index
   const [b, ...rest] = scene.others(c)
   scene.partition([c, b!], rest)
-  for (let number = 1; number <= 4; number++) scene.begin(c, scene.nextProposal(`lost ${number}`, 2))
-  await scene.until('IX1', 'the partitioned leader has replicated to one follower', () => endOnDisk(b!) === shared + 4)
+  for (let number = 1; number <= 5; number++) scene.begin(c, scene.nextProposal(`lost ${number}`, 2))
+  await scene.until('IX1', 'the partitioned leader has replicated to one follower', () => endOnDisk(b!) === shared + 5)
   const old = [...blocksOf(b!)]
 
   const a = await scene.elect(rest)
   const [d, e] = rest.filter(node => node !== a)
+  // The first command of A follows its no-op and its basis.
   const laterThanFirst = ({ message }: Envelope): boolean =>
-    message.kind === 'append' && message.blocks.length > 0 && message.blocks[0]!.first > shared + 2
+    message.kind === 'append' && message.blocks.length > 0 && message.blocks[0]!.first > shared + 3
   scene.hold(envelope => envelope.to === e!.key && laterThanFirst(envelope))
   scene.cluster.links.heal()
   scene.isolate(c)
   for (let number = 1; number <= 3; number++) await scene.write(a, scene.nextProposal(large, 3))
-  await scene.until('IX1', 'all is overwritten', () => endOnDisk(b!) === shared + 4)
+  await scene.until('IX1', 'all is overwritten', () => endOnDisk(b!) === shared + 5)
 
   await scene.awaitMetadata()
   b!.crash('killed')
   corruption(b!, old)
   scene.hold(envelope => (envelope.to === e!.key || envelope.to === b!.key) && laterThanFirst(envelope))
   b!.start()
-  await scene.until('IX1', 'the first entry is repaired', () => endOnDisk(b!) === shared + 2)
+  await scene.until('IX1', 'the first entry is repaired', () => endOnDisk(b!) === shared + 3)
   b!.crash('killed')
   a.crash('killed')
   d!.crash('killed')
   scene.cluster.links.heal()
   scene.letAllPass()
-  check(endOnDisk(e!) === shared + 2, 'IX1', () => `${e!.id} ends at ${endOnDisk(e!)}`)
+  check(endOnDisk(e!) === shared + 3, 'IX1', () => `${e!.id} ends at ${endOnDisk(e!)}`)
   b!.start()
   await scene.pass(5_000)
   check(scene.cluster.leader === null, 'IS5', () => 'a node without all committed entries leads')

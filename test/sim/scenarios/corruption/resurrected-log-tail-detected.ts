@@ -25,8 +25,8 @@ export async function scenario(): Promise<void> {
   scene.hold(({ to, message }) => to === far!.key && message.kind === 'append' && message.blocks.length > 0)
   scene.cluster.links.heal()
   scene.isolate(c)
-  for (let number = 1; number <= 5; number++) await scene.write(a, scene.nextProposal(`kept ${number}`, 3))
-  // With the record that begins its term A has six as well.
+  for (let number = 1; number <= 4; number++) await scene.write(a, scene.nextProposal(`kept ${number}`, 3))
+  // With its no-op and its basis, A has six as well.
   await scene.until('IL3', 'all that was there is overwritten', () => endOnDisk(b!) === shared + 6)
 
   await scene.awaitMetadata()
