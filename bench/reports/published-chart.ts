@@ -17,13 +17,13 @@ type Bar = readonly [peer: keyof typeof headings, table: string, row: string]
 /** A reader takes in only a few bars. They include the losses of a lone caller, and the wins of many callers. */
 const bars: readonly Bar[] = [
   ['etcd', 'lone', 'put, 1 caller'],
-  ['etcd', 'calls', 'put, 1,000 callers'],
+  ['etcd', 'calls', 'put, 1,000 callers on 16 connections'],
   ['etcd', 'lone', 'get, 1 caller'],
-  ['etcd', 'calls', 'get, 1,000 callers'],
+  ['etcd', 'calls', 'get, 1,000 callers on 16 connections'],
   ['PostgreSQL', 'quiet', 'get, 30 calls a second'],
   ['PostgreSQL', 'contention', 'transact, one record, 1 caller'],
   ['PostgreSQL', 'contention', 'transact, one record, 256 callers'],
-  ['redis', 'calls', 'put, 1,000 callers']
+  ['redis', 'calls', 'put, 1,000 callers on 16 connections']
 ]
 
 export function publishedChart(page: string): string {

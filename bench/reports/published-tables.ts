@@ -22,6 +22,8 @@ export interface PublishedTable {
 const sixRounds = '--rounds 6'
 /** In a shorter turn, each caller would make only a few calls. */
 const farApart = `--connections 16 --delay 75ms --duration 6s --peer etcd ${sixRounds}`
+/** A row never has more connections than callers, so this gives each caller its own, as in a fleet of instances. */
+const ownConnections = `--in-flight 64,1000 --connections 1000 ${sixRounds}`
 
 const oneRun = (options: string): PublishedTable => ({ runs: [{ options }] })
 const valuesOf = (size: string, keys: number): string =>
@@ -39,6 +41,7 @@ const rushOf = (options: string): PublishedTable => ({
 export const publishedTables: Readonly<Record<string, PublishedTable>> = {
   lone: oneRun('first-puts,put,get --in-flight 1 --peer etcd --rounds 8'),
   calls: oneRun(`put,get,range100 --in-flight 64,1000 --connections 16 --peer etcd,redis ${sixRounds}`),
+  'own-connections': oneRun(`put,get --peer etcd ${ownConnections}`),
   distance: {
     runs: [
       {
@@ -73,6 +76,11 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
     runs: [
       { options: machineCallsOf('50B'), label: '50 bytes' },
       { options: machineCallsOf('10KiB'), label: '10 KiB' }
+    ]
+  },
+  'machine-own-connections': {
+    runs: [
+      { options: `command,query --value-size 50B --keys 1000 --peer hashicorp ${ownConnections}`, label: '50 bytes' }
     ]
   },
   transfer: {
