@@ -17,7 +17,6 @@ export interface NodeFacts {
   /** Hexadecimal; empty until the cluster is created. */
   readonly clusterId: string
   readonly id: string
-  readonly role: string
   readonly leader: string | null
   readonly term: number
   readonly revision: number
@@ -28,14 +27,18 @@ export interface NodeFacts {
   readonly hasCompactedChanges: boolean
   /** A text that changes whenever a member joins, leaves or changes its role; null while the node is starting. */
   readonly membership: string | null
-  readonly commitIndex: number
-  readonly appliedIndex: number
-  readonly stateBytes: number
   readonly machineVersion: number
-  readonly reasons: readonly string[]
   /** The disk is so full that writes are refused. */
   readonly isFull: boolean
-  readonly members: readonly { readonly id: string; readonly address: string; readonly role: string }[]
+  /** These are too expensive for each response. */
+  readonly details: {
+    readonly role: string
+    readonly commitIndex: number
+    readonly appliedIndex: number
+    readonly stateBytes: number
+    readonly reasons: readonly string[]
+    readonly members: readonly { readonly id: string; readonly address: string; readonly role: 'voter' | 'learner' }[]
+  }
 }
 
 /** The keys from `from` up to but not including `to`. Without `to`, the range has no end. */

@@ -110,7 +110,7 @@ export function errorOf(error: unknown, inStream: boolean): { readonly status: n
 const pages: Readonly<Record<string, (node: NodeView, response: ServerResponse) => object>> = {
   [versionPath]: () => ({ etcdserver: etcdVersion, etcdcluster: etcdVersion }),
   [healthPath]: (node, response) => {
-    const [reason = ''] = node.status().reasons
+    const [reason = ''] = node.status().details.reasons
     if (reason !== '') response.statusCode = 503
     return { health: String(reason === ''), reason }
   }

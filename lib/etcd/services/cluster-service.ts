@@ -18,7 +18,7 @@ export function clusterService(node: NodeView): EtcdMethods {
   return {
     'Cluster/MemberList': unary(memberListRequest, memberListResponse, async ({ linearizable }, context) => {
       if (linearizable) await node.catchUp(context.timeout)
-      return listOf(node.status().members as readonly ListedMember[], context)
+      return listOf(node.status().details.members, context)
     }),
     'Cluster/MemberAdd': unary(memberAddRequest, memberAddResponse, async ({ peerUrls, isLearner }, context) => {
       const waiting = await findWaiting(node, peerUrls, context)
@@ -36,7 +36,7 @@ export function clusterService(node: NodeView): EtcdMethods {
     'Cluster/MemberPromote': unary(memberRequest, memberListResponse, async ({ id }, context) => {
       const { timeout } = context
       const name = nameOf(node, id)
-      if (node.status().members.some(member => member.id === name && member.role === 'voter'))
+      if (node.status().details.members.some(member => member.id === name && member.role === 'voter'))
         throw knownError('failedPrecondition', 'can only promote a learner member')
       const cluster = await node.cluster(timeout)
       return listOf(await cluster.promote(name, { timeout }), context)
@@ -65,7 +65,7 @@ function memberOf({ id, address, role }: ListedMember, { isSecure }: CallContext
 
 /** @throws EtcdError */
 function nameOf(node: NodeView, number: bigint): string {
-  const found = node.status().members.find(({ id }) => memberIdOf(id) === number)
+  const found = node.status().details.members.find(({ id }) => memberIdOf(id) === number)
   if (found === undefined) throw knownError('notFound', 'member not found')
   return found.id
 }

@@ -15,7 +15,7 @@ const lookEveryMs = 500
 export function healthService(node: NodeView): EtcdMethods {
   const statusOf = (service: string): number => {
     if (service !== wholeServer) return statuses.indexOf('SERVICE_UNKNOWN')
-    return statuses.indexOf(node.status().reasons.length === 0 ? 'SERVING' : 'NOT_SERVING')
+    return statuses.indexOf(node.status().details.reasons.length === 0 ? 'SERVING' : 'NOT_SERVING')
   }
   return {
     'Health/Check': unary(healthRequest, healthResponse, async ({ service }) => {

@@ -23,18 +23,18 @@ export function maintenanceService(node: NodeView): EtcdMethods {
   const header = () => presentHeaderOf(node)
   return {
     'Maintenance/Status': unary(nothing, statusResponse, async () => {
-      const status = node.status()
+      const { leader, term, details } = node.status()
       return {
         header: header(),
         version: etcdVersion,
-        dbSize: status.stateBytes,
-        dbSizeInUse: status.stateBytes,
-        leader: status.leader === null ? 0n : memberIdOf(status.leader),
-        raftIndex: status.commitIndex,
-        raftTerm: status.term,
-        raftAppliedIndex: status.appliedIndex,
-        errors: status.reasons,
-        isLearner: status.role === 'learner'
+        dbSize: details.stateBytes,
+        dbSizeInUse: details.stateBytes,
+        leader: leader === null ? 0n : memberIdOf(leader),
+        raftIndex: details.commitIndex,
+        raftTerm: term,
+        raftAppliedIndex: details.appliedIndex,
+        errors: details.reasons,
+        isLearner: details.role === 'learner'
       }
     }),
     'Maintenance/Alarm': unary(alarmRequest, alarmResponse, async request => {
@@ -63,7 +63,8 @@ export function maintenanceService(node: NodeView): EtcdMethods {
       for await (const _ of requests) return sendBackup(node, send, signal)
     }),
     'Maintenance/MoveLeader': unary(moveLeaderRequest, headerOnly, async ({ targetId }, { timeout }) => {
-      const target = node.status().members.find(({ id, role }) => role === 'voter' && memberIdOf(id) === targetId)
+      const { members } = node.status().details
+      const target = members.find(({ id, role }) => role === 'voter' && memberIdOf(id) === targetId)
       if (target === undefined) throw knownError('failedPrecondition', 'bad leader transferee')
       const cluster = await node.cluster(timeout)
       await cluster.transferLeader(target.id, { timeout })

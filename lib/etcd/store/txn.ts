@@ -53,19 +53,11 @@ const totalStepsMax = 10_000
 const valueTarget = 4
 
 /** @throws EtcdError, StrettoError */
-export function runTxn(
-  node: NodeView,
-  txn: Partial<TxnRequest>,
-  timeout: number
-): Promise<Pick<TxnResponse, 'header' | 'succeeded' | 'responses'>> {
+export function runTxn(node: NodeView, txn: Partial<TxnRequest>, timeout: number): Promise<TxnResponse> {
   return awaitNewForms(node, () => execute(node, txn, timeout))
 }
 
-async function execute(
-  node: NodeView,
-  txn: Partial<TxnRequest>,
-  timeout: number
-): Promise<Pick<TxnResponse, 'header' | 'succeeded' | 'responses'>> {
+async function execute(node: NodeView, txn: Partial<TxnRequest>, timeout: number): Promise<TxnResponse> {
   const { compare = [], success = [], failure = [] } = txn
   if (checkSize(txn, stepsMax) > totalStepsMax) throw tooManySteps()
   const until = node.env.now() + timeout
@@ -96,11 +88,7 @@ async function execute(
 }
 
 /** Reads which branches would run, then executes only those, provided that no comparison has changed meanwhile. */
-async function executeDeep(
-  context: TxnContext,
-  txn: Partial<TxnRequest>,
-  until: number
-): Promise<Pick<TxnResponse, 'header' | 'succeeded' | 'responses'>> {
+async function executeDeep(context: TxnContext, txn: Partial<TxnRequest>, until: number): Promise<TxnResponse> {
   const { node, past } = context
   await past.read(node, txn, until - node.env.now())
   if (past.error !== undefined) throw past.error
