@@ -72,6 +72,7 @@ class Harness {
     >[0]
     const limits = { watchesMax: 3, outOfTouchMs: 2000, lateStateMs: 10_000, leftBehindMs: 1_000 }
     const link: WatchConnection = {
+      login: { caller: null },
       guard: unguarded,
       hasRoom: () => this.hasRoom,
       send: frame => void this.sent.push(frame),
