@@ -59,7 +59,7 @@ export class HttpUpgrades {
     if (!isWebSocket(request)) return this.#serveAsIs(request, socket, head)
     // An error event without a listener would end the process.
     socket.on('error', () => socket.destroy())
-    const path = pathOf(request.url ?? '')
+    const path = pathOf(request)
     if (this.#onlyPath !== null && path !== this.#onlyPath) return void socket.destroy()
     const route = this.#routes.get(path)
     if (route === undefined) return refuse(socket, '404 Not Found', 'no WebSocket is served at this path, or not yet')
@@ -108,7 +108,7 @@ function headWithoutOffer({ method, url, httpVersion, rawHeaders }: IncomingMess
   return Buffer.from(`${text}\r\n`, 'latin1')
 }
 
-function pathOf(url: string): string {
+export function pathOf({ url = '' }: Pick<IncomingMessage, 'url'>): string {
   const end = url.indexOf('?')
   return end === -1 ? url : url.slice(0, end)
 }

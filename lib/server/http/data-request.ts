@@ -13,12 +13,16 @@ export function encodingRefusal({ headers }: IncomingMessage): JsonReply | null 
   return { status: 415, headers: { 'accept-encoding': 'identity' }, body: { error } }
 }
 
+export function queryOf({ url = '' }: IncomingMessage): URLSearchParams {
+  return new URLSearchParams(url.replace(/^[^?]*/, ''))
+}
+
 /**
  * @param what - The name of the request in an error message.
  * @throws StrettoError BAD_REQUEST for an unknown parameter
  */
-export function readParameters(url: string, what: string, known: readonly string[]): URLSearchParams {
-  const parameters = new URLSearchParams(url.replace(/^[^?]*/, ''))
+export function readParameters(request: IncomingMessage, what: string, known: readonly string[]): URLSearchParams {
+  const parameters = queryOf(request)
   for (const name of parameters.keys()) {
     if (known.includes(name)) continue
     const near = closestName(name, known)

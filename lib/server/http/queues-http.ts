@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { jsonOfBytes } from '../../node/json-entry.ts'
 import { keyBytes } from '../../protocol/kv/key-text.ts'
 import { splitQueueKey } from '../../queue/format/queue-keys.ts'
+import { queryOf } from './data-request.ts'
 import type { QueueSummary } from './queue-census.ts'
 import type { QueueRow } from './queue-row.ts'
 import { sendJson } from './reply.ts'
@@ -10,8 +11,8 @@ import { sendJson } from './reply.ts'
 /** Resolves with null if the node has not reached the revision, or not counted its queues, in a short time. */
 export type ReadQueues = (minRevision: number) => Promise<readonly QueueSummary[] | null>
 
-export async function serveQueues(read: ReadQueues, { url = '' }: IncomingMessage, response: ServerResponse) {
-  const minRevision = Number(new URLSearchParams(url.replace(/^[^?]*/, '')).get('min-revision') ?? 0)
+export async function serveQueues(read: ReadQueues, request: IncomingMessage, response: ServerResponse) {
+  const minRevision = Number(queryOf(request).get('min-revision') ?? 0)
   if (!(minRevision >= 0)) return sendJson(response, 400, { error: 'invalid min-revision: use a whole number' })
   const summaries = await read(minRevision)
   if (summaries === null)
