@@ -19,6 +19,13 @@ export interface KeyRange {
   readonly to: Uint8Array | null
 }
 
+export interface RangeRead extends KeyRange {
+  /** The maximum number of entries; 0 for no limit. */
+  readonly limit: number
+  readonly reverse: boolean
+  readonly keysOnly: boolean
+}
+
 /** @throws StrettoError TOO_LARGE */
 export function checkSize(what: string, length: number, most: number): void {
   if (length > most) throw new StrettoError('TOO_LARGE', `the ${what} has ${length} bytes; the limit is ${most}`)
