@@ -18,4 +18,6 @@ t.test('answers that do not fit into a message between nodes are left out, and t
   t.same(reply([large, large, large, large, 0, 9].map(result)), [large, large, large, true, 0, 9])
   const refused = { status: 10, revision: 9, answer: null, reason: 'ü'.repeat(large / 2) }
   t.same(reply([refused, refused, refused, refused, result(9)]), [undefined, undefined, undefined, true, 9])
+  const partial = { ...refused, answer: new Uint8Array(0) }
+  t.same(reply([refused, refused, refused, partial]).at(-1), 0, 'a command that may be half applied keeps its mark')
 })
