@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks'
 import { formatSize } from '../base/text/size-text.ts'
 import { type CheckedBackup, checkWholeBackup } from '../storage/backup/backup-check.ts'
 import { useAction } from './elements/action.tsx'
+import { Button, Fact } from './elements/components.tsx'
 import { saveFile } from './elements/save-file.ts'
 import type { ViewProps } from './session/session.ts'
 
@@ -26,7 +27,8 @@ export function BackupView({ session, machineKind }: ViewProps) {
     setTask({ file, state })
   }
   const { act, isBusy } = useAction(() => setTask(last => (typeof last?.state === 'object' ? last : null)))
-  const download = async (file: string): Promise<void> => {
+  const download = async (): Promise<void> => {
+    const file = newName()
     setTask({ file, state: 'loading' })
     const content = await session.backup()
     await check(file, content)
@@ -38,9 +40,7 @@ export function BackupView({ session, machineKind }: ViewProps) {
       <h2>Backup</h2>
       <p>A backup contains {contents}. The cluster keeps serving meanwhile.</p>
       <div class="tools">
-        <button type="button" disabled={isBusy} onClick={() => act('Download a backup', () => download(newName()))}>
-          Download a backup
-        </button>
+        <Button main text="Download a backup" disabled={isBusy} click={() => act('Download a backup', download)} />
         <label class="button plain">
           Check a backup file
           <input
@@ -78,28 +78,12 @@ function Result({ task: { file, state, progress = 0 } }: { readonly task: Task }
   return (
     <div role="status">
       <p class="good">{file} is complete and unaltered.</p>
-      <table>
-        <tbody>
-          <tr>
-            <th>Cluster</th>
-            <td>{clusterId}</td>
-          </tr>
-          <tr>
-            <th>Created</th>
-            <td>{new Date(madeAt).toLocaleString()}</td>
-          </tr>
-          <tr>
-            <th>Contains</th>
-            <td>
-              {formatSize(size)}, up to record {last.index}@{last.term}
-            </td>
-          </tr>
-          <tr>
-            <th>Members</th>
-            <td>{membership.members.map(({ id, address }) => `${id} at ${address}`).join(', ')}</td>
-          </tr>
-        </tbody>
-      </table>
+      <dl class="facts">
+        <Fact name="Cluster" value={clusterId} />
+        <Fact name="Created" value={new Date(madeAt).toLocaleString()} />
+        <Fact name="Contains" value={`${formatSize(size)}, up to record ${last.index}@${last.term}`} />
+        <Fact name="Members" value={membership.members.map(({ id, address }) => `${id} at ${address}`).join(', ')} />
+      </dl>
     </div>
   )
 }

@@ -256,6 +256,7 @@ t.test('a login and its permissions change under an open page', { skip }, async 
   await t.test('neither the form nor the next user finds an address of the last one', async t => {
     await page.evaluate("location.hash = '#/keys/in/hr%2F'")
     await page.shows('layoffs/')
+    t.equal(await page.evaluate('document.forms[0].autocomplete'), 'off', 'the browser suggests no typed key later')
     // A link to the open page replaces its entry in the history.
     await page.evaluate("Object.assign(document.createElement('a'), { href: location.hash }).click()")
     for (const text of ['layoffs/', '17']) await page.click(text)
@@ -287,7 +288,8 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     await page.fill('textarea', 'changed')
     await page.click('Save')
     await page.shows('Compare')
-    t.equal(await editorText(), 'changed')
+    await until('the new text', async () => (await editorText()) === 'changed')
+    t.equal((await db.get('team-a/note'))?.value, 'changed')
   })
 })
 

@@ -89,6 +89,7 @@ interface MemberProps {
 
 function Member({ state: { member, status, isReachable, level, text }, replaces, change, lead }: MemberProps) {
   const { id, address, role, leader } = member
+  const admission = replaces ? { replace: id, address } : { add: id, address }
   return (
     <article>
       <h3>{id}</h3>
@@ -109,11 +110,7 @@ function Member({ state: { member, status, isReachable, level, text }, replaces,
       )}
       {change !== null && (
         <div class="actions">
-          {role === 'waiting' && (
-            <button type="button" onClick={() => change(replaces ? { replace: id, address } : { add: id, address })}>
-              Admit
-            </button>
-          )}
+          {role === 'waiting' && <Button main text="Admit" click={() => change(admission)} />}
           {role === 'voter' && !leader && isReachable !== false && <Button text="Make leader" click={() => lead(id)} />}
           {role === 'learner' && <Button text="Make voter" click={() => change({ promote: id })} />}
           {role !== 'waiting' && <Button text="Remove" click={() => change({ remove: id })} />}
@@ -127,7 +124,7 @@ function AddNode({ cluster, machineKind }: Pick<ViewProps, 'machineKind'> & { re
   const { joinAddress, hasPeerSecret } = cluster
   const command = `stretto start${machineKind === 'defined' ? ' --machine FILE' : ''} --id NAME --listen HOST:PORT`
   const call = `${machineKind === 'key-value' ? 'startStore({' : 'startNode({ ...options,'} id: 'NAME'`
-  const [flag, option] = hasPeerSecret ? [' --peer-secret-file SECRET', ", peerSecretFile: 'SECRET'"] : ['', '']
+  const [flag, option] = hasPeerSecret ? [' --peer-secret-file FILE', ", peerSecretFile: 'FILE'"] : ['', '']
   return (
     <section class="card">
       <h2>Add a node</h2>

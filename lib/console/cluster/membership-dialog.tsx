@@ -50,9 +50,7 @@ export function MembershipDialog({ session, change, close }: MembershipDialogPro
       <Fault text={error} />
       <div class="actions">
         <Button text="Cancel" click={close} />
-        <button type="button" disabled={plan === null || plan.refused !== null} onClick={apply}>
-          {titleOf(change)}
-        </button>
+        <Button main text={titleOf(change)} disabled={plan === null || plan.refused !== null} click={apply} />
       </div>
     </Dialog>
   )

@@ -28,7 +28,7 @@ export function WithOutcomes({ children }: { readonly children: ComponentChildre
       <footer aria-live="polite">
         {outcomes.map((outcome, at) => (
           <p key={at} class={`card ${outcome.level}`}>
-            {outcome.text}
+            <span>{outcome.text}</span>
             {outcome.level === 'bad' && <Button text="Dismiss" click={() => change(outcomes.toSpliced(at, 1))} />}
           </p>
         ))}

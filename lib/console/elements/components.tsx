@@ -40,17 +40,19 @@ export function Table({ columns, children }: { readonly columns: string[]; reado
 interface ButtonProps {
   readonly text: string
   readonly click: () => void
+  /** Marks the action that the user is expected to take. */
+  readonly main?: true
   readonly disabled?: boolean
   /** For one of several buttons that choose what is shown. */
   readonly pressed?: boolean
   readonly expanded?: boolean
 }
 
-export function Button({ text, click, disabled, pressed, expanded }: ButtonProps) {
+export function Button({ text, click, main, disabled, pressed, expanded }: ButtonProps) {
   return (
     <button
       type="button"
-      class="plain"
+      class={main ? undefined : 'plain'}
       disabled={disabled}
       aria-pressed={pressed}
       aria-expanded={expanded}

@@ -2,13 +2,12 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Change, Entry } from '../../client/client.ts'
-import { useAction } from '../elements/action.tsx'
 import { Button, Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf, textOrNull } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { prettyText } from './edited-text.ts'
-import { displayKey, type StoredKey } from './key-path.ts'
+import type { StoredKey } from './key-path.ts'
 import { compareLines } from './line-comparison.ts'
 
 const changesMax = 100
@@ -17,14 +16,13 @@ interface EntryHistoryProps {
   readonly session: ConsoleSession
   readonly name: StoredKey
   readonly present: Entry<Uint8Array> | null
-  readonly restore: (version: Entry<Uint8Array>) => Promise<unknown>
+  readonly restore: (version: Entry<Uint8Array>) => void
 }
 
 export function EntryHistory({ session, name, present, restore }: EntryHistoryProps) {
   const [isOpen, setOpen] = useState(false)
   const [selected, setSelected] = useState<number | null>(null)
   const toggle = (revision: number): void => setSelected(selected === revision ? null : revision)
-  const { act } = useAction()
   // The next poll reloads the list after a write. A load that restarted at each write would never end for a busy key.
   const loaded = useRef<Promise<readonly Change<Uint8Array>[]> | null>(null)
   useEffect(() => void (loaded.current = null), [present, isOpen])
@@ -64,9 +62,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
               <div class="comparison">
                 <Difference from={entry.value} to={present?.value ?? new Uint8Array(0)} />
                 {session.access.may('write', { key: name }) && (
-                  <button type="button" onClick={() => act(`Restore ${displayKey(name)}`, () => restore(entry))}>
-                    Restore this version
-                  </button>
+                  <Button main text="Restore this version" click={() => restore(entry)} />
                 )}
               </div>
             )}

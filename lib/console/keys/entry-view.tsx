@@ -28,6 +28,7 @@ export function EntryView({ session, name }: EntryViewProps) {
   }
   const { data, error: fault } = usePolling(follow, null, [])
   const entry = data?.entry
+  const { act } = useAction()
   const text = displayKey(name)
   const slash = text.lastIndexOf('/', text.length - 2) + 1
   return (
@@ -41,7 +42,7 @@ export function EntryView({ session, name }: EntryViewProps) {
           session={session}
           name={name}
           present={entry}
-          restore={version => restore(session, name, version, entry)}
+          restore={version => act(`Restore ${text}`, () => restore(session, name, version, entry))}
         />
       )}
     </>
@@ -140,11 +141,7 @@ function Editor({ session, name, entry }: EditorProps) {
       )}
       <div class="actions">
         {draft !== null && <Button text="Discard" disabled={isBusy} click={discard} />}
-        {mayWrite && (draft !== null || entry === null) && (
-          <button type="button" disabled={isBusy} onClick={save}>
-            Save
-          </button>
-        )}
+        {mayWrite && (draft !== null || entry === null) && <Button main text="Save" disabled={isBusy} click={save} />}
         {!mayWrite && <span class="quiet">You may only read this key.</span>}
         {isLong && <Button text={`Show ${mayWrite ? 'and edit ' : ''}the whole value`} click={() => setWhole(true)} />}
         {mayWrite && draft === null && entry !== null && <Button text="Delete" disabled={isBusy} click={remove} />}
