@@ -83,7 +83,7 @@ function Console() {
   }
   useEffect(() => void open(null), [])
   if (form !== null) return <LoginForm fault={form.fault} login={open} />
-  if (session === null) return <p class="quiet wait">Connecting …</p>
+  if (session === null) return <main class="quiet">Connecting …</main>
   const logOut = (): void => {
     if (!mayLeave()) return
     session.close()
@@ -131,7 +131,7 @@ function Page({ session, logOut }: { readonly session: ConsoleSession; readonly 
         ) : machineKind === 'key-value' ? (
           <Refusal permission="admin" />
         ) : (
-          <Fault text="This needs the adminToken of the cluster. Log out, and log in with it." variant="card" />
+          <Fault text="This needs the adminToken of the cluster. Log out, and log in with it." />
         )}
       </main>
     </WithOutcomes>

@@ -4,7 +4,7 @@ import { formatDuration, parseDuration } from '../base/text/duration-text.ts'
 import type { GroupStats, JobGroupLimits, JobQueue, JobState } from '../queue/queue.ts'
 import { jobStates } from '../queue/store/job-listing.ts'
 import type { Act } from './elements/action.tsx'
-import { Button, Fault, Table } from './elements/components.tsx'
+import { Button, LoadNotice, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 
@@ -33,8 +33,8 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
       act?.(`Set the limits of ${group.name}`, async () => queue.group(group.name).setLimits(parseLimits(text)))
   }
   return (
-    <div class="wide">
-      <Fault text={error} variant="card" />
+    <>
+      <LoadNotice data={data} error={error} />
       <Table columns={['Group', 'Waiting', 'Delayed', 'Active', 'Dead', 'Limits', '']}>
         {shown.map(group => {
           const { name, paused } = group
@@ -73,15 +73,15 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
       {data !== null && data.length > shown.length && (
         <p class="quiet">{`${formatNumber(data.length - shown.length)} more groups have shorter backlogs.`}</p>
       )}
-    </div>
+    </>
   )
 }
 
 export function QueueSchedules({ queue, changes, act }: PartProps) {
   const { data, error } = usePolling(() => queue.schedules(), refreshMs, [changes])
   return (
-    <div class="wide">
-      <Fault text={error} variant="card" />
+    <>
+      <LoadNotice data={data} error={error} />
       <Table columns={['Schedule', 'Runs', 'Next run', '']}>
         {(data ?? []).map(({ id, every, cron, timeZone, state, time }) => (
           <tr key={id}>
@@ -103,7 +103,7 @@ export function QueueSchedules({ queue, changes, act }: PartProps) {
         ))}
       </Table>
       {data?.length === 0 && <p class="quiet">This queue has no schedule.</p>}
-    </div>
+    </>
   )
 }
 

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import { formatSize, parseSize } from '../base/text/size-text.ts'
 import type { QuotaInfo } from '../client/client.ts'
 import { submitting, useAction } from './elements/action.tsx'
-import { Button, Fault, Table } from './elements/components.tsx'
+import { Button, LoadNotice, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 import { displayKey, toPath } from './keys/key-path.ts'
@@ -28,7 +28,7 @@ export function QuotasView({ session: { db } }: ViewProps) {
   }
   return (
     <>
-      <Fault text={error} variant="card" />
+      <LoadNotice data={data} error={error} />
       <section class="card">
         <h2>Quotas</h2>
         <p class="quiet">A write that would exceed the quota of its prefix is refused. Deletes always work.</p>

@@ -94,10 +94,10 @@ function Member({ state: { member, status, isReachable, level, text }, replaces,
     <article>
       <h3>{id}</h3>
       <span class={`badge ${level}`}>{text}</span>
-      <span class="quiet address">
+      <div class="quiet">
         {/* The badge has the role of a healthy member. */}
         {address} {level !== 'good' && role !== 'waiting' && (leader ? 'leader' : role)}
-      </span>
+      </div>
       {status !== null && (
         <ul class="quiet">
           {status.zone != null && <li>zone {status.zone}</li>}

@@ -2,7 +2,7 @@
 
 import type { PlannedChange } from '../../client/cluster/cluster.ts'
 import { useAction } from '../elements/action.tsx'
-import { Button, Dialog, Fault, Table } from '../elements/components.tsx'
+import { Button, Dialog, Fault, LoadNotice, Table, Warnings } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 
@@ -21,7 +21,7 @@ export function MembershipDialog({ session, change, close }: MembershipDialogPro
   }
   return (
     <Dialog title={titleOf(change)} close={close}>
-      {plan === null && error === null && <p class="quiet">Checking …</p>}
+      <LoadNotice data={plan} error={error} />
       {plan !== null && (
         <Table columns={['', 'Now', 'After']}>
           <tr>
@@ -41,13 +41,8 @@ export function MembershipDialog({ session, change, close }: MembershipDialogPro
           </tr>
         </Table>
       )}
-      {plan?.risks.map(risk => (
-        <p class="warn" key={risk}>
-          {risk}
-        </p>
-      ))}
+      <Warnings texts={plan?.risks ?? []} />
       <Fault text={plan === null || plan.refused === null ? null : `Not possible now: ${plan.refused}`} />
-      <Fault text={error} />
       <div class="actions">
         <Button text="Cancel" click={close} />
         <Button main text={titleOf(change)} disabled={plan === null || plan.refused !== null} click={apply} />

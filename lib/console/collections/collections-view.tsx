@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import { type ListedIndex, listIndexes } from '../../collection/admin/index-admin.ts'
 import { collectionText, problemTexts } from '../../collection/admin/index-text.ts'
-import { Fault } from '../elements/components.tsx'
+import { LoadNotice } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
 import type { ViewProps } from '../session/session.ts'
 import { IndexTable } from './index-table.tsx'
@@ -29,8 +29,7 @@ export function CollectionsView({ session: { db, userKeys, access }, path }: Vie
         ))}
       </p>
       {namespace !== '' && <h2>{namespace}</h2>}
-      <Fault text={error} variant="card" />
-      {data === null && error === null && <p class="quiet">Loading …</p>}
+      <LoadNotice data={data} error={error} />
       {data !== null && !names.includes(chosen) && (
         <section class="card">
           <h2>Collections</h2>

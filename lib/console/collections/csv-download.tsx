@@ -6,7 +6,7 @@ import { namespaceOfPrefix } from '../../export/columns.ts'
 import { CsvWriter } from '../../export/row-writer.ts'
 import { type TableRecord, tableRecordOf } from '../../export/table-record.ts'
 import { useAction } from '../elements/action.tsx'
-import { Button } from '../elements/components.tsx'
+import { Button, Warnings } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { saveFile } from '../elements/save-file.ts'
 import type { RecordSource } from './record-source.ts'
@@ -34,11 +34,7 @@ export function CsvDownload({ source, reverse }: CsvDownloadProps) {
   return (
     <>
       <Button text={text} disabled={isBusy} click={() => act('Download CSV', download)} />
-      {warnings.map(text => (
-        <p key={text} class="warn">
-          {text}
-        </p>
-      ))}
+      <Warnings texts={warnings} />
     </>
   )
 }

@@ -1,6 +1,6 @@
 // Shows records as a table, page by page.
 import { shownKey } from '../../client/values/encoding.ts'
-import { Button, Fault, Table } from '../elements/components.tsx'
+import { Button, LoadNotice, Table } from '../elements/components.tsx'
 import { countText, visibleText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { keyLabel, toPath } from '../keys/key-path.ts'
@@ -28,8 +28,7 @@ export function RecordPages({ source, selection }: RecordPagesProps) {
   const { data: page, error } = usePolling(() => source.readPage(selection), 5_000, [addressOf(selection)])
   // A count visits every entry, so the page does not wait for it, and it is repeated less often.
   const { data: counted } = usePolling(signal => source.count(signal), 60_000, [])
-  if (error !== null) return <Fault text={error} />
-  if (page === null) return <p class="quiet">Loading …</p>
+  if (page === null || error !== null) return <LoadNotice data={page} error={error} />
   const { keys, cursor, omitted, stringReading } = page
   const count = selection.cursor === null && cursor === null ? keys.length : counted
   return (
@@ -48,7 +47,7 @@ export function RecordPages({ source, selection }: RecordPagesProps) {
           <a href={addressOf({ ...selection, cursor: null, filter: stringReading.filter })}>{stringReading.text}</a>
         </p>
       )}
-      {keys.length > 0 && <Rows page={page} namespace={namespace} />}
+      {keys.length > 0 && <Rows {...page} namespace={namespace} />}
       <div class="actions">
         {selection.cursor !== null && <Button text="First page" click={() => changeSelection(selection, {})} />}
         {cursor !== null && <Button text="Next page" click={() => changeSelection(selection, { cursor })} />}
@@ -57,15 +56,9 @@ export function RecordPages({ source, selection }: RecordPagesProps) {
   )
 }
 
-function Rows({
-  page: { keys, columns, rows },
-  namespace
-}: {
-  readonly page: RecordPage
-  readonly namespace: Uint8Array
-}) {
+function Rows({ keys, columns, rows, namespace }: RecordPage & Pick<RecordSource, 'namespace'>) {
   return (
-    <div class="wide records">
+    <div class="records">
       <Table columns={['(key)', ...columns]}>
         {keys.map((key, row) => (
           <tr key={toPath(key)}>

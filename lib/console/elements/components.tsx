@@ -1,6 +1,7 @@
 // The components from which the views are built.
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
+import type { Loaded } from './polling.ts'
 
 /** One named value in a list of facts. */
 export function Fact({ name, value }: { readonly name: string; readonly value: string }) {
@@ -13,27 +14,42 @@ export function Fact({ name, value }: { readonly name: string; readonly value: s
 }
 
 /** Says what has failed, if anything has. */
-export function Fault({ text, variant = '' }: { readonly text: string | null; readonly variant?: 'card' | '' }) {
+export function Fault({ text }: { readonly text: string | null }) {
   return text === null ? null : (
-    <p class={`bad ${variant}`} role="alert">
+    <p class="bad" role="alert">
       {text}
     </p>
   )
 }
 
-/** `children` are the rows. */
+/** Says that a load has failed, or that its first result is still to come. */
+export function LoadNotice({ data, error }: Loaded<unknown>) {
+  return data === null && error === null ? <p class="quiet">Loading …</p> : <Fault text={error} />
+}
+
+export function Warnings({ texts }: { readonly texts: readonly string[] }) {
+  return texts.map(text => (
+    <p key={text} class="warn">
+      {text}
+    </p>
+  ))
+}
+
+/** `children` are the rows. A table that is too wide scrolls, so that the page does not. */
 export function Table({ columns, children }: { readonly columns: string[]; readonly children: ComponentChildren }) {
   return (
-    <table>
-      <thead>
-        <tr>
-          {columns.map(title => (
-            <th key={title}>{title}</th>
-          ))}
-        </tr>
-      </thead>
-      <tbody>{children}</tbody>
-    </table>
+    <div class="wide">
+      <table>
+        <thead>
+          <tr>
+            {columns.map(title => (
+              <th key={title}>{title}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>{children}</tbody>
+      </table>
+    </div>
   )
 }
 

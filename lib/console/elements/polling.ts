@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import { errorText } from '../../base/errors/usage-error.ts'
 
-interface Loaded<T> {
+export interface Loaded<T> {
   /** The latest result, also after a later failure. */
   readonly data: T | null
   readonly error: string | null

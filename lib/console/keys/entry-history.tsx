@@ -2,7 +2,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Change, Entry } from '../../client/client.ts'
-import { Button, Fault } from '../elements/components.tsx'
+import { Button, LoadNotice } from '../elements/components.tsx'
 import { formatNumber, previewOf, textOrNull } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
@@ -43,8 +43,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
   return (
     <details class="card" onToggle={event => setOpen(event.currentTarget.open)}>
       <summary>History</summary>
-      <Fault text={error} />
-      {changes === null && error === null && <p class="quiet">Loading …</p>}
+      <LoadNotice data={changes} error={error} />
       {changes?.length === 0 && <p class="quiet">The history that the cluster keeps has no change of this key.</p>}
       <ul class="changes">
         {changes?.map(({ type, entry }) => (

@@ -6,7 +6,7 @@ import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
 import type { Entry } from '../../client/client.ts'
 import { cancellation, useAction } from '../elements/action.tsx'
-import { Button, Fact, Fault } from '../elements/components.tsx'
+import { Button, Fact, LoadNotice } from '../elements/components.tsx'
 import { formatNumber, hexLines, textOrNull } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
@@ -26,7 +26,7 @@ export function EntryView({ session, name }: EntryViewProps) {
   const follow = async (signal: AbortSignal, show: (data: Pick<EditorProps, 'entry'>) => void): Promise<void> => {
     for await (const entry of followedEntry(session.db.watch({ key: name, initial: true, signal }))) show({ entry })
   }
-  const { data, error: fault } = usePolling(follow, null, [])
+  const { data, error } = usePolling(follow, null, [])
   const entry = data?.entry
   const { act } = useAction()
   const text = displayKey(name)
@@ -34,8 +34,7 @@ export function EntryView({ session, name }: EntryViewProps) {
   return (
     <>
       <Breadcrumbs prefix={text.slice(0, slash)} name={text.slice(slash)} />
-      <Fault text={fault} variant="card" />
-      {entry === undefined && fault === null && <p class="quiet">Loading …</p>}
+      <LoadNotice data={data} error={error} />
       {entry !== undefined && <Editor session={session} name={name} entry={entry} />}
       {entry !== undefined && (
         <EntryHistory

@@ -5,7 +5,7 @@ import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
 import { parseSelection } from '../collections/selection.ts'
 import { TableLink } from '../collections/table-link.tsx'
 import { submitting } from '../elements/action.tsx'
-import { Button, Fault, Refusal } from '../elements/components.tsx'
+import { Button, Fault, LoadNotice, Refusal } from '../elements/components.tsx'
 import { countText, formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
@@ -50,7 +50,7 @@ function Folder({ session, prefix }: FolderProps) {
     const { items, next } = await listFolder(session.userKeys, prefix, { from, itemsMax, consistency: 'session' })
     return { items: [...(page?.items ?? []), ...items], next }
   }
-  const { data: page, error: fault } = usePolling(load, null, [from])
+  const { data: page, error } = usePolling(load, null, [from])
   const create = submitting<'name'>(({ name }) => (location.hash = `#/keys/at/${toPath(prefix + name)}`))
   return (
     <>
@@ -70,12 +70,9 @@ function Folder({ session, prefix }: FolderProps) {
         )}
         <TableLink db={session.db} prefix={prefix} />
       </div>
-      <Fault text={fault} variant="card" />
-      {search !== '' ? (
-        <SearchResults key={search} session={session} prefix={prefix} text={search} />
-      ) : page === null ? (
-        fault === null && <p class="quiet">Loading …</p>
-      ) : (
+      <LoadNotice data={page} error={error} />
+      {search !== '' && <SearchResults key={search} session={session} prefix={prefix} text={search} />}
+      {search === '' && page !== null && (
         <section class="card">
           <ul class="keys">
             {page.items.length === 0 && <li class="quiet">no keys</li>}

@@ -5,7 +5,7 @@ import { hasCode } from '../../base/errors/errors.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import type { LeaseInfo } from '../../client/client.ts'
 import { useAction } from '../elements/action.tsx'
-import { Button, Fault, Refusal } from '../elements/components.tsx'
+import { Button, Fault, LoadNotice, Refusal } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { displayKey, keyLabel, type StoredKey, toPath } from '../keys/key-path.ts'
@@ -31,7 +31,7 @@ export function LeasesView({ session }: ViewProps) {
   const load = async () => (await firstLeases(session, known).catch(ignoreDenial)) ?? ('denied' as const)
   const { data, error } = usePolling(load, 2_000, [known])
   if (data === 'denied') return <Refusal permission="admin" />
-  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  if (data === null) return <LoadNotice data={data} error={error} />
   const { leases, isCut } = data
   return (
     <section class="card">

@@ -1,7 +1,7 @@
 // Locks, semaphores and elections, with who holds them and who waits.
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatHolder } from '../../client/lock/holder.ts'
-import { NamespaceInput, Refusal } from '../elements/components.tsx'
+import { Fault, LoadNotice, NamespaceInput, Refusal } from '../elements/components.tsx'
 import { formatNumber, previewOf } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { placeText, useNamespace } from '../keys/namespace.ts'
@@ -26,10 +26,10 @@ export function LocksView({ session, path }: ViewProps) {
 
 function Queues({ session, namespace }: { readonly session: ConsoleSession; readonly namespace: string }) {
   const { data, error } = usePolling(() => loadQueues(session.db, namespace), 1_000, [session])
-  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  if (data === null) return <LoadNotice data={data} error={error} />
   return (
     <>
-      {error !== null && <p class="warn">{error}</p>}
+      <Fault text={error} />
       {data.length === 0 && <p class="quiet">No client holds a lock or leads an election {placeText(namespace)}.</p>}
       {data.length >= queuesMax && <p class="warn">Only the first {formatNumber(queuesMax)} of each kind are shown.</p>}
       <ul class="changes">

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import { shorten } from '../../base/errors/message-text.ts'
 import type { ListingPage, ListingRequest } from '../../machine/administration.ts'
 import type { RowKey } from '../../machine/definition.ts'
-import { Button, Dialog, Fault, Table } from '../elements/components.tsx'
+import { Button, Dialog, LoadNotice, Table } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
 import { machineValueText } from './value-text.ts'
 
@@ -26,8 +26,7 @@ interface ListingProps<Item> {
 export function Listing<Item extends { readonly key: RowKey }>({ terms, load, cellsOf }: ListingProps<Item>) {
   const { after, ...firstPage } = terms
   const { data: page, error } = usePolling(() => load({ after, limit: itemsPerPage }), 2_000, [])
-  if (error !== null) return <Fault text={error} />
-  if (page === null) return <p class="quiet">Loading …</p>
+  if (page === null || error !== null) return <LoadNotice data={page} error={error} />
   const rows = page.items.map(item => ({ key: machineValueText(item.key), cells: cellsOf(item) }))
   const link = (text: string, target: typeof terms): ComponentChildren => (
     <a class="button plain" href={machineAddress(target)}>
@@ -57,7 +56,7 @@ function Rows({ rows }: { readonly rows: readonly Row[] }) {
   return (
     <>
       {fields.length > columnsMax && <p class="quiet">Open a row to see its further fields.</p>}
-      <div class="wide records">
+      <div class="records">
         <Table columns={['(key)', ...columns]}>
           {rows.map(row => (
             <tr key={row.key}>

@@ -2,7 +2,7 @@
 import { useMemo, useState } from 'preact/hooks'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatSize } from '../../base/text/size-text.ts'
-import { Button, Table } from '../elements/components.tsx'
+import { Button, Fault, LoadNotice, Table, Warnings } from '../elements/components.tsx'
 import { formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { toPath } from '../keys/key-path.ts'
@@ -17,16 +17,12 @@ export function TrafficView({ session, machineKind }: ViewProps) {
   const loader = useMemo(() => new TrafficLoader(session), [session])
   const { data, error } = usePolling(() => loader.load(), 2_000, [loader])
   const [chosen, setChosen] = useState<string | null>(null)
-  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  if (data === null) return <LoadNotice data={data} error={error} />
   const nodes = data.nodes.filter(({ id }) => chosen === null || id === chosen)
   return (
     <>
-      {error !== null && <p class="card warn">{error}</p>}
-      {data.missing.map(text => (
-        <p class="card warn" key={text}>
-          {text}
-        </p>
-      ))}
+      <Fault text={error} />
+      <Warnings texts={data.missing} />
       <div class="tools" role="group" aria-label="Nodes">
         {[null, ...data.nodes.map(({ id }) => id)].map(id => (
           <Button key={id} text={id ?? 'All nodes'} pressed={id === chosen} click={() => setChosen(id)} />
