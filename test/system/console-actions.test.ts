@@ -8,7 +8,6 @@ import { until } from '../helpers/time/awaited.ts'
 
 const skip = chromiumFile === null ? 'no Chromium here' : false
 const overflow = 'document.documentElement.scrollWidth - document.documentElement.clientWidth'
-const boxOfOutcome = "document.querySelector('footer .bad').getBoundingClientRect().toJSON()"
 
 t.test('the actions of the console', { skip }, async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
@@ -224,8 +223,7 @@ t.test('the actions of the console', { skip }, async t => {
       await page.evaluate(`scrollTo(0, ${position})`)
       await page.click('Restore this version')
       await page.shows('Dismiss')
-      const { top, bottom } = (await page.evaluate(boxOfOutcome)) as Record<string, number>
-      t.ok(top! >= 0 && bottom! <= Number(await page.evaluate('innerHeight')), `scrolled to ${position}`)
+      t.ok(await page.isInWindow('footer .bad'), `scrolled to ${position}`)
     }
     await db.quotas.delete('long/')
     await page.click('Restore this version')
@@ -261,7 +259,13 @@ t.test('the actions of the console', { skip }, async t => {
     await open('keys/in/expiring/')
     await page.click('More')
     await until('all keys', async () => (await page.evaluate("document.querySelectorAll('.keys li').length")) === 201)
+    await page.click('Live changes')
+    await until('the start of the watch', async () => {
+      await db.put('expiring/other', '')
+      return await page.evaluate("document.querySelector('.changes li') !== null")
+    })
     await Promise.all(leases.map(lease => db.leases.revoke(lease!)))
+    await page.shows('Only the last 50 changes')
   })
 
   await t.test('jobs hide no lock, and their keys are not among those of the application', async t => {
@@ -322,4 +326,13 @@ t.test('the actions of the console', { skip }, async t => {
     await page.shows('0 of 8')
     t.equal((await db.quotas.list())[0]?.maxBytes, null)
   })
+})
+
+t.test('the console says so if reserved leases fill all that it reads', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const db = cluster.client()
+  await Promise.all(Array.from({ length: 10_001 }, (_, at) => db.put(`\0jobqueue\0mail\0${at}`, '', { ttl: '1h' })))
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/#/leases`)
+  await page.shows('The list is cut after 0 leases')
+  t.notMatch(await page.text(), /No application has a lease|jobqueue/)
 })

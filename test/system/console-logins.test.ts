@@ -291,6 +291,32 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     await until('the new text', async () => (await editorText()) === 'changed')
     t.equal((await db.get('team-a/note'))?.value, 'changed')
   })
+
+  await t.test('a refusal in the last row of jobs appears in the window, and ends with the login', async t => {
+    const mails = createQueue(db.namespace('team-a/'), 'mail')
+    for (let at = 10; at < 30; at++) await mails.add({}, { id: `job-${at}` })
+    await page.evaluate("location.hash = '#/queues/team-a%2F/mail'")
+    await page.shows('job-29')
+    await db.auth.revokeRole('ada', 'team')
+    await page.answer(true)
+    await page.evaluate(
+      "(last => (last.scrollIntoView(), last.click()))(document.querySelector('li:last-child button'))"
+    )
+    await page.shows('Delete job-29: ')
+    t.ok(await page.isInWindow('footer .bad'))
+    await page.click('Log out')
+    await logIn(page, 'root', password)
+    t.notMatch(await page.text(), /job-29/)
+  })
+
+  await t.test('a filter leaves the address with its user', async t => {
+    await page.evaluate("location.hash = '#/collections/hr%2F?index=1&value=layoff'")
+    await page.shows('These keys have no index')
+    await page.click('Log out')
+    await logIn(page, 'ada', password)
+    await page.shows('Members')
+    t.equal(await address(), '')
+  })
 })
 
 t.test('without a majority, only the right password logs in', { skip }, async t => {
@@ -306,6 +332,20 @@ t.test('without a majority, only the right password logs in', { skip }, async t 
   await logIn(page, 'ada', password)
   await page.shows('No majority')
   t.strictSame(await textsOf(page, '.user'), ['ada'])
+})
+
+t.test('a history that has timed out loads when the majority is back', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 2 })
+  await cluster.client().put('note', 'kept')
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/#/keys/at/note`)
+  await page.shows('Created at')
+  await cluster.node('n2').discard()
+  await page.shows('n1 has no leader')
+  await page.click('History')
+  await page.shows('timed out')
+  cluster.start('n2')
+  await until('the history', async () => String(await textsOf(page, '.changes code')) === 'kept')
+  t.strictSame(await textsOf(page, 'details .bad'), [])
 })
 
 t.test('an ended login returns to the form, behind a proxy', { skip }, async t => {

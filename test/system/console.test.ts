@@ -248,6 +248,7 @@ t.test('the console admits a node that waits, and replaces one that has lost its
   }
   await (await admit('first', 'Admit n3')).discard()
   await admit('second', 'Replace n3')
+  t.match(await page.text(), /--peer-secret-file FILE/, 'the command for a new node names the secret of this cluster')
 })
 
 t.test('a dead node stays unreachable through a change of leader', options, async t => {

@@ -140,6 +140,12 @@ export class OpenedPage {
     while (!(await this.text()).includes(text)) await sleep(100)
   }
 
+  /** Whether the first element that matches the selector is wholly within the window. */
+  async isInWindow(selector: string): Promise<unknown> {
+    const box = `document.querySelector(${JSON.stringify(selector)}).getBoundingClientRect()`
+    return await this.evaluate(`(box => box.top >= 0 && box.bottom <= innerHeight && box.right <= innerWidth)(${box})`)
+  }
+
   /** Clicks on the button or link with this text. */
   async click(text: string): Promise<void> {
     while (
