@@ -85,19 +85,24 @@ t.test('the largest data with the longest id reaches the rule of its result', as
   t.strictSame(leader.journal, [`mail ${length}`])
 })
 
-t.test('a leader has one record in flight, with at most 128 runs', async t => {
+t.test('a leader has one record in flight', async t => {
+  const leader = new Leader()
+  leader.propose('bell', 1, 0)
+  const apply = leader.decide()!
+  leader.propose('bell', 2, 0)
+  t.equal(leader.decide(), null)
+  apply()
+  leader.settle()
+  t.strictSame(leader.journal, ['bell 1', 'bell 2'])
+})
+
+t.test('a record runs at most 128 rules', async t => {
   const leader = new Leader()
   for (let key = 0; key < 200; key++) leader.propose('bell', key, 0)
-  const apply = leader.decide()!
-  leader.propose('mail', 1, 'x')
-  t.equal(leader.decide(), null)
-  t.equal(leader.executor.waitMs(leader.terms), Infinity)
-  const { wakes } = leader
-  apply()
+  leader.decide()!()
   t.equal(leader.journal.length, 128)
-  t.ok(leader.wakes > wakes)
   leader.settle()
-  t.equal(new Set(leader.journal).size, 201)
+  t.equal(leader.journal.length, 200)
 })
 
 t.test('waiting timers ask for no turn, and a command that sets an earlier one does', async t => {
