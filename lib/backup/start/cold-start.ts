@@ -39,6 +39,7 @@ import { type BackupPace, pauseAfterFaults, shortWaits } from '../pace.ts'
 import { formatMoment, listGeneration } from '../restore/restorable-ranges.ts'
 import { restoreMember } from '../restore/restore-cluster.ts'
 import { highestRevision, planBranch, planNewest, type RestorePlan, stagesOf } from '../restore/restore-plan.ts'
+import { forwardingStore } from '../stores/forwarding-store.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { isReplacedByBackup } from './old-directory.ts'
 import { awaitRestorer, isStranded, silentIntervals, withRestoreMarks } from './restorer-choice.ts'
@@ -350,14 +351,5 @@ async function restore(parts: ColdStartParts, plan: RestorePlan, member: NewMemb
 /** Retries each failed `get`, so that a short outage of the store does not restart a long restore. */
 function withRetriedReads(parts: ColdStartParts): ObjectStore {
   const { store } = parts
-  return {
-    url: store.url,
-    get: name => retried(parts, () => store.get(name)),
-    list: (prefix, range) => store.list(prefix, range),
-    directories: prefix => store.directories(prefix),
-    put: (name, bytes, isOnce) => store.put(name, bytes, isOnce),
-    create: (name, bytes) => store.create(name, bytes),
-    remove: name => store.remove(name),
-    keepsVersions: probe => store.keepsVersions(probe)
-  }
+  return { ...forwardingStore(store.url, call => call(store)), get: name => retried(parts, () => store.get(name)) }
 }

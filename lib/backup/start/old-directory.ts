@@ -13,8 +13,8 @@ import type { Term } from '../../raft/types.ts'
 import type { Directory } from '../../storage/log/directory.ts'
 import { endMark, erasureDueMark, hasMark, setMark } from '../lease/directory-marks.ts'
 import { findGenerationOf, isGenerationClosed, readBackupHead, readLineageEnd } from '../objects/lineage.ts'
-import { openStateObject, uploadedBlocks } from '../restore/read-objects.ts'
-import { planTakeover, type RestorePlan } from '../restore/restore-plan.ts'
+import { readBack } from '../restore/read-objects.ts'
+import { planTakeover } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 interface OldDirectoryParts {
@@ -46,9 +46,10 @@ export async function isReplacedByBackup(
   }
   const isClosed = own !== null && (await isGenerationClosed(store, own, await readBackupHead(store, own)))
   // The generation of a node that has ended long ago may have been removed. Then verify the newest one.
-  const reached = hasEnded || isClosed ? await readToEnd(store, await planTakeover(store, end, own ?? owner!)) : null
+  const plan = hasEnded || isClosed ? await planTakeover(store, end, own ?? owner!) : null
+  const reached = plan === null ? 0 : await readBack(store, plan)
   // A term beyond that of the backup means that the cluster has run again after the close, and may have more writes.
-  if (!hasEnded && (reached === null || term > reached)) {
+  if (!hasEnded && (!isClosed || term > reached)) {
     // A claim is void if another node has created the next generation but has never written its heartbeat. No cluster
     // has served from it, so this node keeps the directory, and can still upload its last writes before it ends.
     const isVoid = owner!.number === own!.number + 1 && (await readBackupHead(store, owner!))?.nonce === 0
@@ -64,14 +65,4 @@ export async function isReplacedByBackup(
   const text = `cluster ${cluster} has ended, and ${store.url} has all its writes`
   warn(`${text}: this node erases its data and starts anew`, routine)
   return true
-}
-
-/** Reads all objects of the plan, and returns the term of the last record. @throws StrettoError CORRUPT */
-async function readToEnd(store: ObjectStore, plan: RestorePlan | null): Promise<Term> {
-  if (plan === null) return 0
-  const { header, snapshot } = await openStateObject(store, plan)
-  for await (const _ of snapshot);
-  let { term } = header.last
-  for await (const { blocks } of uploadedBlocks(store, plan)) term = blocks.at(-1)!.term
-  return term
 }
