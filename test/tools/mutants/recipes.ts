@@ -120,7 +120,7 @@ export const recipes: readonly Mutant[] = [
   visitors('exits-after-a-handover', handover, 'client.leaveCluster()', ''),
   loan('lends-no-backup-for-a-start', policy, "demand === 'start' && handovers === 0", 'false'),
   loan('returns-a-loan-before-it-listens', policy, 'const loanMsMax = 15_000', 'const loanMsMax = 0'),
-  loan('keeps-a-loan-for-its-own-visitors', handover, 'this.#startup = startupAfter[this.#startup].borrowing', ''),
+  loan('keeps-a-loan-for-its-own-visitors', handover, 'this.#hasBorrowed = true', ''),
   loan('stops-before-a-loan-returns', handover, 'const returnMsMax = 15_000', 'const returnMsMax = 0'),
   quietLoan('lender-ignores-a-cancelled-deploy', policy, 'now - since < deployMsMax', 'false'),
   quietLoan('returned-loan-retires-the-borrower', policy, 'hasBorrowed && visitedAt === null', 'false'),
