@@ -14,7 +14,7 @@ import {
 } from '../../lib/sim/history/transaction-model.ts'
 import { parseWholeNumber } from '../support/options/client-options.ts'
 import { addOutputOption, type OfflineOptions } from '../support/options/offline-options.ts'
-import { formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
+import { counted, formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
 import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 interface CheckOptions extends OfflineOptions {
@@ -146,8 +146,4 @@ async function printCounterexample({ operations, stuck, states }: Found, history
     const found = formatText(states.map(state => JSON.stringify(jsonOfState(state))).join(', '))
     printLine(`possible states after the other operations: ${found}`)
   }
-}
-
-function counted(count: number, what: string): string {
-  return `${count} ${what}${count === 1 ? '' : 's'}`
 }

@@ -9,6 +9,7 @@ import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } fro
 import { addRangeOptions, keyOf, type RangeOptions, rangeOf, refuseMissing } from '../support/options/key-options.ts'
 import { folderHint, type ReadTerms } from '../support/output/folder-hint.ts'
 import {
+  counted,
   type Output,
   outputDrained,
   outputOf,
@@ -139,7 +140,7 @@ async function printRange(
   const entries = db.range(range)
   if (output === 'table') {
     const count = await printArriving(entries)
-    printLine(count === 1 ? '1 key' : `${count} keys`)
+    printLine(counted(count, 'key'))
   } else {
     for await (const entry of entries) {
       printEntry(entry, output)
@@ -155,5 +156,5 @@ function printEntry(entry: PlainEntry, output: Output): void {
 }
 
 function printCount(count: number, options: GetOptions): void {
-  printResult(options, { count }, count, count === 1 ? '1 key' : `${count} keys`)
+  printResult(options, { count }, count, counted(count, 'key'))
 }

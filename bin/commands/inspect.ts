@@ -5,7 +5,7 @@ import { formatSize } from '../../lib/base/text/size-text.ts'
 import type { Inspection } from '../../lib/offline/inspect.ts'
 import { unknownLogId } from '../../lib/raft/types.ts'
 import { addOutputOption, type OfflineOptions, runOffline } from '../support/options/offline-options.ts'
-import { formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
+import { counted, formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
 import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 type InspectOptions = OfflineOptions & { readonly entries?: boolean }
@@ -89,8 +89,4 @@ function dataText({ kind, rows }: NonNullable<Inspection['state']>): string {
 
 function upTo(index: number, term: number): string {
   return index === 0 ? 'nothing' : `up to index ${index} (term ${term})`
-}
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }

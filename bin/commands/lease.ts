@@ -9,6 +9,7 @@ import type { LeaseId } from '../../lib/protocol/kv/fields.ts'
 import { type Action, type Actions, addActions } from '../support/options/actions.ts'
 import { type ClientOptions, parseLeaseId } from '../support/options/client-options.ts'
 import {
+  counted,
   formatKey,
   outputOf,
   printJson,
@@ -81,7 +82,7 @@ async function renew(db: Db, id: LeaseId, options: LeaseOptions): Promise<void> 
 
 async function revoke(db: Db, id: LeaseId, options: LeaseOptions): Promise<void> {
   const { revision, deleted } = await db.leases.revoke(id)
-  const text = `lease ${id} revoked, ${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted`
+  const text = `lease ${id} revoked, ${counted(deleted, 'key')} deleted`
   printResult(options, { id, deleted, revision }, deleted, text)
 }
 

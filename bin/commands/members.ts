@@ -2,7 +2,7 @@
 import { Argument, type Command } from 'commander'
 import { UsageError } from '../../lib/base/errors/usage-error.ts'
 import { formatDuration } from '../../lib/base/text/duration-text.ts'
-import type { MemberStatus } from '../../lib/client/client.ts'
+import type { Client, MemberStatus } from '../../lib/client/client.ts'
 import { stuckText } from '../../lib/node/status.ts'
 import {
   addChangeOptions,
@@ -15,7 +15,7 @@ import {
 } from '../support/cluster/member-change.ts'
 import { restrictOptions } from '../support/options/action-options.ts'
 import { addClientOptions, useCluster } from '../support/options/client-options.ts'
-import { type Output, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
+import { counted, type Output, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
 
 export function members(command: Command): void {
   command
@@ -49,9 +49,8 @@ async function runMembers(
   })
 }
 
-type ClusterClient = Parameters<Parameters<typeof useCluster>[1]>[0]
-
-function applyChange(cluster: ClusterClient, { action, id, address, learner }: ParsedChange): Promise<MemberStatus[]> {
+function applyChange(cluster: Client['cluster'], change: ParsedChange): Promise<MemberStatus[]> {
+  const { action, id, address, learner } = change
   switch (action) {
     case 'add':
       return cluster.addMember(id, address!, { learner })
@@ -66,7 +65,7 @@ function applyChange(cluster: ClusterClient, { action, id, address, learner }: P
 
 export function changeText({ action, id }: ParsedChange, all: readonly MemberStatus[]): string {
   const voters = all.filter(({ role }) => role === 'voter').length
-  const rest = `the cluster has ${voters} voter${voters === 1 ? '' : 's'}`
+  const rest = `the cluster has ${counted(voters, 'voter')}`
   if (action === 'remove') return `removed ${id}; ${rest}`
   const role = all.findLast(member => member.id === id && member.role !== 'waiting')?.role ?? 'learner'
   return `${id} is a ${role}; ${rest}`

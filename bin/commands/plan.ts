@@ -12,7 +12,7 @@ import {
   readChange
 } from '../support/cluster/member-change.ts'
 import { addClientOptions, useCluster } from '../support/options/client-options.ts'
-import { printResult } from '../support/output/print.ts'
+import { counted, printResult } from '../support/output/print.ts'
 import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 export function plan(command: Command): void {
@@ -74,10 +74,10 @@ export function planText(made: Plan): string {
 }
 
 function votersText(ids: readonly string[]): string {
-  return `${ids.length} voter${ids.length === 1 ? '' : 's'}: ${ids.join(', ') || 'none'}`
+  return `${counted(ids.length, 'voter')}: ${ids.join(', ') || 'none'}`
 }
 
 function survival(all: number, present: number): string {
-  const failures = `${all} failure${all === 1 ? '' : 's'}`
+  const failures = counted(all, 'failure')
   return present === all ? failures : `${failures}, ${present} with the voters reachable now`
 }

@@ -6,7 +6,7 @@ import { textOf } from '../../lib/base/text/text.ts'
 import { readInput } from '../support/input/read-input.ts'
 import { jsonOfResult, readTxnJson } from '../support/input/txn-json.ts'
 import { addClientOptions, type ClientOptions, useClient } from '../support/options/client-options.ts'
-import { formatText, outputOf, printJson, printLine, printValue } from '../support/output/print.ts'
+import { formatText, outputOf, printResult } from '../support/output/print.ts'
 import { addExplainOption, type ExplainOptions, printTimings } from '../support/output/timings.ts'
 import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
@@ -51,15 +51,10 @@ async function runTxn(file: string, options: TxnOptions): Promise<void> {
       .else(...parsedTxn.else)
       .commit({ explain: options.explain })
     const { succeeded, revision } = result
-    const output = outputOf(options)
-    if (output === 'json') printJson(jsonOfResult(result) as object)
-    else if (output === 'value') printValue(succeeded ? 'then' : 'else')
-    else {
-      const verdict = succeeded ? 'all comparisons hold' : 'a comparison failed'
-      printLine(`${verdict}; revision ${revision}`)
-      for (const response of result.responses) printLine(JSON.stringify(jsonOfResult(response)))
-    }
-    await printTimings(timings, output)
+    const verdict = `${succeeded ? 'all comparisons hold' : 'a comparison failed'}; revision ${revision}`
+    const text = [verdict, ...result.responses.map(response => JSON.stringify(jsonOfResult(response)))].join('\n')
+    printResult(options, jsonOfResult(result) as object, succeeded ? 'then' : 'else', text)
+    await printTimings(timings, outputOf(options))
     if (!succeeded && options.failOnElse === true) {
       throw new CommandError(exitCode.conditionFailed, 'a comparison failed')
     }

@@ -19,7 +19,7 @@ import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } fro
 import { addRangeOptions } from '../support/options/key-options.ts'
 import { readMoment } from '../support/options/moment.ts'
 import { runOffline } from '../support/options/offline-options.ts'
-import { formatKey, outputOf, printJson, printLine, printValue, printWarning } from '../support/output/print.ts'
+import { counted, formatKey, outputOf, printResult, printWarning } from '../support/output/print.ts'
 import { createProgress } from '../support/output/progress.ts'
 import { CommandError, exitCode, withAdvice } from '../support/process/exit-code.ts'
 import { warnOfErasedValues } from '../support/undo/erasure-warning.ts'
@@ -280,19 +280,12 @@ async function runAndReport(putBack: PutBack, revision: number, options: UndoOpt
   const { restored, kept, expired, unknownTtl, deletedLater, superseded, unclearJobs, refused } = counts
   if (Object.values(counts).every(count => count === 0))
     throw new CommandError(exitCode.notFound, `no such key existed at revision ${revision}`)
-  const output = outputOf(options)
-  if (output === 'json')
-    printJson({ written: writes, revision, ...counts, first: first.map(key => jsonOfBytes('key', key)) })
-  else if (output === 'value') printValue(restored)
-  else {
-    for (const key of first) printLine(formatKey(key))
-    if (restored > first.length) printLine(`and ${restored - first.length} more`)
-    const gone = superseded === 0 ? '' : `, ${superseded} were created again or completed`
-    const others = `${kept} exist and are kept, ${expired} have expired since${gone}`
-    printLine(
-      `${restored} ${restored === 1 ? 'key' : 'keys'} of revision ${revision} ${writes ? 'put back' : 'would be put back'}; ${others}`
-    )
-  }
+  const json = { written: writes, revision, ...counts, first: first.map(key => jsonOfBytes('key', key)) }
+  const more = restored > first.length ? [`and ${restored - first.length} more`] : []
+  const gone = superseded === 0 ? '' : `, ${superseded} were created again or completed`
+  const done = `${counted(restored, 'key')} of revision ${revision} ${writes ? 'put back' : 'would be put back'}`
+  const summary = `${done}; ${kept} exist and are kept, ${expired} have expired since${gone}`
+  printResult(options, json, restored, [...first.map(formatKey), ...more, summary].join('\n'))
   if (deletedLater > 0)
     note(`${deletedLater} keys were deleted by later changes, such as further pages: --at ${revision} includes them`)
   if (!writes && !putBack.knowsAllChanges)

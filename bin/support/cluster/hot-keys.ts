@@ -21,16 +21,12 @@ export async function fetchHotKeys(
   timeoutMs: number
 ): Promise<NodeHotKeys> {
   try {
-    const answer = await http.getJson(endpoint, '/hot', timeoutMs)
-    if (!isHot(answer)) throw new Error(`${endpoint} does not support --hot: upgrade the node`)
+    const answer = (await http.getJson(endpoint, '/hot', timeoutMs)) as HotKeysReport | { readonly error: string }
+    if ('error' in answer) throw new Error(answer.error)
     return { id, endpoint, hot: answer, error: null }
   } catch (error) {
     return { id, endpoint, hot: null, error: errorText(error) }
   }
-}
-
-function isHot(value: unknown): value is HotKeysReport {
-  return typeof value === 'object' && value !== null && 'clients' in value && 'keys' in value
 }
 
 export async function formatHotKeys(nodes: readonly NodeHotKeys[], output: Output): Promise<string> {

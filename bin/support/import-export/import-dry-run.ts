@@ -3,7 +3,7 @@ import { shorten } from '../../../lib/base/errors/message-text.ts'
 import type { ImportedEntry } from '../../../lib/import/entry-import.ts'
 import { jsonOfBytes } from '../../../lib/node/json-entry.ts'
 import type { ClientOptions } from '../options/client-options.ts'
-import { formatKey, formatText, outputOf, printJson, printLine, printWarning } from '../output/print.ts'
+import { counted, formatKey, formatText, outputOf, printJson, printLine, printWarning } from '../output/print.ts'
 import { CommandError, exitCode } from '../process/exit-code.ts'
 
 const shownRecords = 5
@@ -34,8 +34,7 @@ export async function checkImport(
   interrupted.throwIfAborted()
   for (const entry of first) printEntry(entry, options)
   const good = count === 1 ? '1 row is' : `${count} rows are`
-  if (faults > 0)
-    throw new CommandError(exitCode.usage, `${faults} bad ${faults === 1 ? 'row' : 'rows'}; ${good} valid`)
+  if (faults > 0) throw new CommandError(exitCode.usage, `${counted(faults, 'bad row')}; ${good} valid`)
   printWarning(`${good} valid, and nothing was written`)
 }
 

@@ -181,6 +181,11 @@ export function formatKey(key: string | Uint8Array): string {
   return tuple === null || tuple.length > tupleCharactersMax ? formatBytes(key) : formatText(tuple)
 }
 
+/** The count with its noun, such as `1 key` or `2 keys`. */
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
 /** The text as one word of a shell. */
 export function quotedForShell(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`

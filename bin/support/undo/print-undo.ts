@@ -6,7 +6,15 @@ import { isOverdue, partsOfJobKey } from '../../../lib/queue/bulk/job-changes.ts
 import { namesKey } from '../../../lib/undo/writes/numbers.ts'
 import type { UndoReport } from '../../../lib/undo/writes/undo-report.ts'
 import { isDifference, type KeptTransaction, type UntouchedJob } from '../../../lib/undo/writes/undo-rule.ts'
-import { formatBytes, formatText, type Output, printLine, printValue, quotedForShell } from '../output/print.ts'
+import {
+  counted,
+  formatBytes,
+  formatText,
+  type Output,
+  printLine,
+  printValue,
+  quotedForShell
+} from '../output/print.ts'
 import { type PrintedUndo, printUndoJson } from './undo-json.ts'
 
 const linesShown = 20
@@ -144,8 +152,4 @@ function shownJob(key: string): string {
 function shownValue(value: Uint8Array): string {
   const text = formatBytes(value)
   return text.length > valueCharactersShown ? `${text.slice(0, valueCharactersShown)}...` : text
-}
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
