@@ -10,7 +10,7 @@ import {
   startNode,
   type TaskContext
 } from '../../lib/embedded/embed.ts'
-import { effect, timer } from '../../lib/machine/define.ts'
+import { defineMachine, effect, timer } from '../../lib/machine/define.ts'
 import { type SimulateOptions, simulate } from '../../lib/sim/simulate.ts'
 import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
@@ -56,6 +56,47 @@ t.test('the declared versions must be in order', async t => {
   const start = (versions: object) => startNode({ ...optionsOf(t), machine: { ...bytes, ...versions } })
   await t.rejects(start({ version: 2, automaticVersionMax: 3 }), /`automaticVersionMax` .* from 1 to 2/)
   await t.rejects(start({ ...held, versionMin: 2 }), /`versionMin` .* from 1 to 1/)
+})
+
+t.test('a hot reload must keep the declared versions', async t => {
+  const options = optionsOf(t)
+  const start = (versions: object) => startNode({ ...options, machine: jsonMachine({ ...versions, ...calls }) })
+  const node = await start({ version: 2 })
+  t.teardown(() => node.stop())
+  await t.rejects(start(held), /with automaticVersionMax undefined of the machine instead of 1/)
+  await t.rejects(start({ version: 2, versionMin: 2 }), /with versionMin undefined of the machine instead of 2/)
+})
+
+t.test('a defined machine holds its version back until stretto upgrade raises it', async t => {
+  const node = await startNode({ ...optionsOf(t), machine: defineMachine({ ...held, state: {}, commands: {} }) })
+  t.teardown(() => node.stop())
+  await node.ready()
+  const upgrade = async (...args: string[]) =>
+    (await runCommand(['upgrade', ...args, '-o', 'table', '--endpoints', node.address])).out
+  t.match(await upgrade(), /^machine version 1 is active$[^]*^version 2 becomes active with --to 2$/m)
+  t.match(await upgrade('--to', '2'), /^machine version 2 is active$/m)
+})
+
+t.test('a timer that is due at the start of a release without the older rules runs after the rise', async t => {
+  const state = { expiry: timer() }
+  const options = optionsOf(t)
+  const ranUnder: number[] = []
+  const start = (versions: object, pauseTasks: boolean) => {
+    const apply = (_: unknown, context: TaskContext<typeof state>) => context.state.expiry.after('order', 0)
+    const timers = { expiry: ({ version }: TaskContext<typeof state>) => void ranUnder.push(version) }
+    return startNode({
+      ...options,
+      pauseTasks,
+      machine: jsonMachine({ ...versions, ...calls, apply }, { state, timers })
+    })
+  }
+  const first = await start({}, true)
+  await jsonClient<JsonMachine>(first).propose('order')
+  await first.stop()
+  const node = await start({ version: 2, versionMin: 2 }, false)
+  t.teardown(() => node.stop())
+  await until('the timer has run', () => ranUnder.length > 0)
+  t.strictSame(ranUnder, [2])
 })
 
 t.test('stretto upgrade names the timers and effects whose tasks wait', async t => {
