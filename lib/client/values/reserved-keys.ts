@@ -22,6 +22,9 @@ export type HiddenRangeOf = (key: string | Uint8Array) => HiddenRange | null
 /** Finds the keys below one record. A node that is to leave them out gets the pattern of the records. */
 export type NestedRangeOf = HiddenRangeOf & { readonly recordPattern: readonly Uint8Array[] }
 
+/** The receipts of `undo` lie among the keys of locks, so that typed namespaces leave them out. */
+export const undoPrefix = '\0lock\0stretto-undo\0'
+
 /** The prefix of the keys of a lock, semaphore, election or queue. @throws StrettoError BAD_REQUEST */
 export function reservedPrefix(kind: string, name: string): string {
   if (typeof name === 'string' && name !== '' && !name.includes('\0')) return `\0${kind}\0${name}\0`

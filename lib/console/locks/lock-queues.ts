@@ -1,7 +1,7 @@
 // Reads who holds the locks, semaphores and elections of a namespace, and who waits for them.
 import type { Client, Entry, Holder, LockKind } from '../../client/client.ts'
 import { holderOf } from '../../client/lock/holder.ts'
-import { receiptKeys } from '../../undo/writes/receipt.ts'
+import { undoPrefix } from '../../client/values/reserved-keys.ts'
 
 interface Contender extends Holder {
   readonly value: Uint8Array
@@ -37,7 +37,7 @@ export function lockOfKey(key: string): LockKey | null {
 
 /** Whether stretto keeps this key for itself. That includes the locks of a queue's workers, and no other lock. */
 export function isInternalKey(key: string): boolean {
-  return key.includes('\0jobqueue\0') || receiptKeys.includes(key)
+  return key.includes('\0jobqueue\0') || key.startsWith(undoPrefix)
 }
 
 /** @param namespace - The prefix of the keys; empty for those outside of namespaces. */
