@@ -1,4 +1,5 @@
 // An entry of `classes` restores the instances of its class, or is refused with a remedy that loses nothing.
+import { runInNewContext } from 'node:vm'
 import { transformSync } from 'esbuild'
 import { t } from 'tap'
 import { jsonMachine } from '../../../lib/machine/json-machine.ts'
@@ -143,6 +144,33 @@ for (const target of ['es2020', 'es2022']) {
     })
   }
 }
+
+void t.test('a private field that SWC has compiled and minified is refused, unlike a defined property', async t => {
+  const classOf = (callee: string): AnyClass =>
+    runInNewContext(`(class{constructor(){${callee}(this,r,{writable:!0,value:0})}})`)
+  for (const callee of ['n', '!function(e,t,r){t.set(e,r)}'])
+    t.throws(() => saved(null, { Hidden: classOf(callee) }), /has private fields/)
+  t.doesNotThrow(() => saved(null, { Open: classOf('Object.defineProperty') }))
+})
+
+void t.test('a function in an instance asks for the two functions, and a long path shows only its end', async t => {
+  const withFunction = Object.assign(new Price(1), { cents: () => 1 })
+  t.throws(() => saved(withFunction, { Price }), /`state.value.cents` is a function: list the class that holds it as/)
+  const chain = Array.from({ length: 100 }).reduce(value => ({ value }), /a/)
+  t.throws(() => saved(chain, {}), { message: `\`…${'.value'.repeat(12)}\` is an instance of RegExp` })
+})
+
+void t.test('a machine with `toJSON` must not save itself, because its `load` expects that JSON', async t => {
+  class Serializable extends LoadingHolder {
+    override save(): unknown {
+      return this
+    }
+    toJSON(): unknown {
+      return this.value
+    }
+  }
+  t.throws(() => saved(1, {}, new Serializable()), /return `this.toJSON\(\)`/)
+})
 
 void t.test('each remedy respects a `load` that has got the result of `toJSON` so far', async t => {
   class Secret extends Price {

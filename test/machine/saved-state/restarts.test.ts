@@ -2,7 +2,7 @@
 import { rejects, strictEqual } from 'node:assert'
 import fc from 'fast-check'
 import { t } from 'tap'
-import type { JsonMachine } from '../../../lib/machine/json-machine.ts'
+import type { JsonContext, JsonMachine } from '../../../lib/machine/json-machine.ts'
 import { MemoryReplica, theSwitch } from '../../helpers/machine/memory-replica.ts'
 import {
   changeGraph,
@@ -163,4 +163,40 @@ void t.test('an initial state without JSON stays as it is, and cannot be saved b
   await replica.save()
   await replica.restart()
   t.match(await replica.query(), /Set +boolean true/)
+})
+
+void t.test('instances cannot be saved before the switch, and the failure leaves them their classes', async t => {
+  const { Account } = graphClasses
+  const classes = { Account: { type: Account, save: () => 0, load: () => new Account() } }
+  const log: unknown[] = []
+  const replica = new MemoryReplica(() => graphMachine({ first: new Account() }), log, { classes })
+  await t.rejects(replica.save(), /an instance can be saved only once all nodes are upgraded/)
+  t.match(await replica.query(), /Account/)
+  log.push(theSwitch)
+  await replica.catchUp()
+  await replica.save()
+  await replica.restart()
+  t.match(await replica.query(), /Account/)
+})
+
+void t.test('a copy of the context is saved without its functions, and the context itself is refused', async t => {
+  const replicaOf = (keep: (context: JsonContext) => unknown): MemoryReplica => {
+    const create = () => ({
+      last: null as unknown,
+      apply(_: unknown, context: JsonContext): void {
+        this.last = keep(context)
+      },
+      query(): unknown {
+        return this.last
+      }
+    })
+    return new MemoryReplica(create, [theSwitch, 'keep'])
+  }
+  const [copying, keeping] = [replicaOf(context => ({ ...context })), replicaOf(context => context)]
+  await Promise.all([copying.catchUp(), keeping.catchUp()])
+  const before = await copying.query()
+  await copying.save()
+  await copying.restart()
+  t.strictSame(await copying.query(), before)
+  await t.rejects(keeping.save(), /`state.last` is the context of a command: save a copy/)
 })
