@@ -172,6 +172,11 @@ void t.test('a machine with `toJSON` must not save itself, because its `load` ex
   t.throws(() => saved(1, {}, new Serializable()), /return `this.toJSON\(\)`/)
 })
 
+void t.test('a `save` of the machine that is `async` fails with that cause', async t => {
+  const machine = Object.assign(new LoadingHolder(), { save: async () => 1 })
+  t.throws(() => saved(1, {}, machine), /save of the state machine returned a promise/)
+})
+
 void t.test('each remedy respects a `load` that has got the result of `toJSON` so far', async t => {
   class Secret extends Price {
     readonly #pin = 1

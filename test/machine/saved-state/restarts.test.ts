@@ -179,6 +179,20 @@ void t.test('instances cannot be saved before the switch, and the failure leaves
   t.match(await replica.query(), /Account/)
 })
 
+void t.test('a machine without `save` begins with its exact fields, also before the switch', async t => {
+  const log = ['a command']
+  const create = () => ({
+    openedAt: new Date(0),
+    apply() {},
+    query(): boolean {
+      return this.openedAt instanceof Date
+    }
+  })
+  const replica = new MemoryReplica(create, log)
+  await replica.catchUp()
+  t.equal(await replica.query(), true)
+})
+
 void t.test('a copy of the context is saved without its functions, and the context itself is refused', async t => {
   const replicaOf = (keep: (context: JsonContext) => unknown): MemoryReplica => {
     const create = () => ({
