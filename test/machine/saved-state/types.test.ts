@@ -1,6 +1,6 @@
 // The types of the two functions in an entry of `classes` follow from its class. `npm run check` fails if they do not.
 import { t } from 'tap'
-import { jsonMachine } from '../../../lib/machine/json-machine.ts'
+import { type JsonMachineOptions, jsonMachine } from '../../../lib/machine/json-machine.ts'
 
 class Money {
   readonly #cents: number
@@ -32,12 +32,15 @@ class LoadingShop extends Shop {
   load(): void {}
 }
 
+/** If the compiler has not inferred `Money`, the result may be undefined, which no `save` may return. */
+const centsOf = <Given>(money: Given) => (money as Money).cents as Given extends Money ? number : undefined
+
 void t.test('each entry gets the instances of its own class', async t => {
   const shop = new Shop()
   const wrapper = jsonMachine(shop, {
     classes: {
       Order,
-      Money: { type: Money, save: money => money.cents, load: cents => Money.of(cents) },
+      Money: { type: Money, save: money => centsOf(money), load: cents => Money.of(cents) },
       URL: { type: URL, save: url => url.href, load: href => new URL(href) }
     }
   })
@@ -45,22 +48,21 @@ void t.test('each entry gets the instances of its own class', async t => {
   t.strictSame([shop.orders[0]!.total.cents, shop.orders[0]!.page.host], [5, 'example.com'])
 })
 
-/** Nothing calls this function. */
+/** The entry that `jsonMachine` takes for `Money`, beside this machine. */
+type Entry<Machine> = NonNullable<JsonMachineOptions<{}, Machine, { Money: Money }>['classes']>['Money']
+type Accepts<Machine, Given> = Given extends Entry<Machine> ? true : false
+type LongForm<Save, Load> = { type: typeof Money; save: Save; load: Load }
+type Save = (money: Money) => number
+type Load = (cents: number) => Money
+
+/** Nothing calls this function. An entry whose functions do not fit its class must not compile. */
 export function mistakes(): void {
-  const [type, save, load] = [Money, (money: Money) => money.cents, (cents: number) => Money.of(cents)]
-  const classes = { Order, Money: { type, save, load } }
-  jsonMachine(new Shop(), { classes })
-  // @ts-expect-error The class has no such field.
-  jsonMachine(new Shop(), { classes: { Money: { type, save: money => money.cent, load } } })
-  // @ts-expect-error `save` takes another class.
-  jsonMachine(new Shop(), { classes: { Money: { type, save: (order: Order) => order.total, load } } })
-  // @ts-expect-error `save` returns nothing.
-  jsonMachine(new Shop(), { classes: { Money: { type, save: money => void money.cents, load } } })
-  // @ts-expect-error `load` is missing.
-  jsonMachine(new Shop(), { classes: { Money: { type, save } } })
-  // @ts-expect-error `load` returns no instance, and the machine has no `load` that could convert the result.
-  jsonMachine(new Shop(), { classes: { Money: { type, save, load: (cents: number) => cents } } })
-  jsonMachine(new LoadingShop(), { classes: { Money: { type, save, load: (cents: number) => cents } } })
-  // @ts-expect-error An instance is no class.
-  jsonMachine(new Shop(), { classes: { Order: new Order() } })
+  true satisfies Accepts<Shop, LongForm<Save, Load>>
+  false satisfies Accepts<Shop, LongForm<(order: Order) => number, Load>>
+  false satisfies Accepts<Shop, LongForm<(money: Money) => void, Load>>
+  false satisfies Accepts<Shop, LongForm<Save, undefined>>
+  false satisfies Accepts<Shop, Money>
+  // Only a machine with its own `load` can convert anything but an instance.
+  false satisfies Accepts<Shop, LongForm<Save, (cents: number) => number>>
+  true satisfies Accepts<LoadingShop, LongForm<Save, (cents: number) => number>>
 }
