@@ -12,7 +12,7 @@ export const diskSpace: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/requests/proposer.ts',
-        find: 'const hasSpace = this.queuedCount === 0 || !isNearlyFull(this.#diskSpace.admissionLevel)',
+        find: 'const hasSpace = !hasRequests || !isNearlyFull(this.#diskSpace.admissionLevel)',
         replace: 'const hasSpace = true'
       }
     ],
@@ -38,7 +38,7 @@ export const diskSpace: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/health/leadership-transfer.ts',
-        find: "this.#seekRelief(now, 'the disk is nearly full', hasAmpleSpace)",
+        find: "this.#seekRelief(now, 'the disk is nearly full', isFree)",
         replace: 'this.#preferred = null'
       }
     ],
