@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import { t } from 'tap'
 import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Counters } from '../../lib/node/counters.ts'
+import { DiskSpace } from '../../lib/node/health/disk-space.ts'
 import { Proposer } from '../../lib/node/requests/proposer.ts'
 import type { WriteResult } from '../../lib/node/write-result.ts'
 import { lastIndexOf } from '../../lib/raft/types.ts'
@@ -27,7 +28,8 @@ t.test('after all requests have ended, no bytes are counted', t => {
     const [raft, log, transport, clusterTime] = [new FakeRaft(), new FakeLog(), new FakeTransport(), new ClusterTime()]
     const limits = { ...quickLimits, heldBytesMax: 12_000, uncommittedBytesMax: 9_000 }
     const machine = new HandMachine().replicated
-    const intake = new Proposer({ raft, log, machine, transport, clusterTime, limits, counters: new Counters() })
+    const parts = { raft, log, machine, transport, clusterTime, limits, counters: new Counters() }
+    const intake = new Proposer({ ...parts, diskSpace: new DiskSpace({ ...parts, space: null }) })
     clusterTime.lead(0, 1_000)
     const results: WriteResult[][] = []
     let now = 0
