@@ -12,7 +12,7 @@ export const diskSpace: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/requests/proposer.ts',
-        find: 'const hasSpace = !hasRequests || !isNearlyFull(this.#diskSpace.admissionLevel)',
+        find: 'const hasSpace = !hasRequests || !isNearlyFull(this.#parts.diskSpace.admissionLevel)',
         replace: 'const hasSpace = true'
       }
     ],
