@@ -2,7 +2,9 @@
 import { t } from 'tap'
 import { jsonMachine, type MemoryMachine, type startNode, type TaskContext } from '../../lib/embedded/embed.ts'
 import { type EffectHandlers, effect, timer } from '../../lib/machine/machine.ts'
-import type { simulate } from '../../lib/sim/simulate.ts'
+import type { SimulateOptions, simulate } from '../../lib/sim/simulate.ts'
+
+type Accepts<Wanted, Given> = Given extends Wanted ? true : false
 
 const state = {
   expiry: timer<number>(),
@@ -28,10 +30,8 @@ const createMachine = () =>
         this.held.delete(seat)
         publish({ freed: seat })
         mail(due.toISOString())
-        // @ts-expect-error -- a rule publishes the events of `apply`
-        publish({ taken: seat })
-        // @ts-expect-error -- the data of a mail is a string
-        mail(seat)
+        false satisfies Accepts<Parameters<typeof publish>[0], { taken: number }>
+        false satisfies Accepts<Parameters<typeof mail>[0], number>
       }
     },
     results: {
@@ -41,16 +41,20 @@ const createMachine = () =>
     }
   })
 
+type Options = NonNullable<Parameters<typeof jsonMachine<Seats, typeof state>>[1]>
+
 t.test('a missing or unknown rule does not compile, and is refused', async t => {
   const expiry = (): void => {}
-  // @ts-expect-error -- `timers` is missing
-  t.throws(() => jsonMachine(new Seats(), { state }), /timer expiry needs/)
-  // @ts-expect-error -- the rule is missing
-  t.throws(() => jsonMachine(new Seats(), { state, timers: {} }), /timer expiry needs/)
-  // @ts-expect-error -- there is no such timer
-  t.throws(() => jsonMachine(new Seats(), { state, timers: { expiry, bell: expiry } }), /timer bell needs/)
-  // @ts-expect-error -- there is no such effect
-  t.throws(() => jsonMachine(new Seats(), { state, timers: { expiry }, results: { expiry } }), /needs an effect/)
+  true satisfies Accepts<Options, { state: typeof state; timers: { expiry: typeof expiry } }>
+  false satisfies Accepts<Options, { state: typeof state }>
+  false satisfies Accepts<Options, { state: typeof state; timers: {} }>
+  false satisfies Accepts<keyof NonNullable<Options['timers']>, 'bell'>
+  false satisfies Accepts<keyof NonNullable<Options['results']>, 'expiry'>
+  const create = (rules: object) => () => jsonMachine(new Seats(), { state, ...rules } as Options)
+  t.throws(create({}), /timer expiry needs/)
+  t.throws(create({ timers: {} }), /timer expiry needs/)
+  t.throws(create({ timers: { expiry, bell: expiry } }), /timer bell needs/)
+  t.throws(create({ timers: { expiry }, results: { expiry } }), /needs an effect/)
 })
 
 void (() =>
@@ -59,8 +63,7 @@ void (() =>
       count: 0,
       apply(seat: number, { state: { expiry } }) {
         expiry.after(seat, ++this.count)
-        // @ts-expect-error -- the key is a number
-        expiry.cancel('seat')
+        false satisfies Accepts<Parameters<typeof expiry.cancel>[0], string>
       },
       query() {}
     },
@@ -78,30 +81,30 @@ void ((start: typeof startNode) => {
   const [dataDir, machine, mail] = ['data', createMachine(), () => {}]
   const effects: EffectHandlers<typeof machine> = { charge: ({ seat }) => (seat > 0 ? 'paid' : 'declined'), mail }
   const bell = jsonMachine({ apply() {}, query() {} }, { state: { bell: timer() }, timers: { bell() {} } })
-  const anyMachine = <Machine extends MemoryMachine>(given: Machine) => start({ dataDir, machine: given })
+  const anyMachine = <Given extends MemoryMachine>(given: Given) => start({ dataDir, machine: given })
+  type Machine = typeof machine
+  type Starts<Given> = Accepts<Parameters<typeof start<Machine>>[0], { dataDir: string; machine: Machine } & Given>
+  true satisfies Starts<{ effects: { charge: () => 'paid'; mail: typeof mail } }>
+  false satisfies Starts<{}>
+  false satisfies Starts<{ effects: { mail: typeof mail } }>
+  false satisfies Starts<{ effects: { charge: () => 'lost'; mail: typeof mail } }>
   return [
     start({ dataDir, machine, effects, pauseTasks: true }),
     start({ dataDir, machine, effects: { charge: async () => 'paid', mail: text => text.length } }),
     start({ dataDir, machine: bell }),
     start({ dataDir, machine: jsonMachine({ apply() {}, query() {} }) }),
-    anyMachine(bell),
-    // @ts-expect-error -- `effects` is missing
-    start({ dataDir, machine }),
-    // @ts-expect-error -- a handler is missing
-    start({ dataDir, machine, effects: { mail } }),
-    // @ts-expect-error -- the handler returns another value
-    start({ dataDir, machine, effects: { charge: () => 'lost', mail } })
+    anyMachine(bell)
   ]
 })
 
 void ((run: typeof simulate) => {
   const common = { machine: createMachine, workload: async () => {} }
+  type Handlers = NonNullable<SimulateOptions<typeof state>['effects']>
+  true satisfies Accepts<Handlers, { charge: () => 'paid' }>
+  false satisfies Accepts<Handlers, { charge: () => 'lost' }>
+  false satisfies Accepts<keyof Handlers, 'fax'>
   return [
     run({ ...common, effects: { charge: ({ seat }) => (seat > 0 ? 'paid' : 'declined') } }),
-    run({ ...common, machine: () => createMachine(), effects: { mail: text => text.length } }),
-    // @ts-expect-error -- the handler returns another value
-    run({ ...common, effects: { charge: () => 'lost' } }),
-    // @ts-expect-error -- there is no such effect
-    run({ ...common, effects: { fax() {} } })
+    run({ ...common, machine: () => createMachine(), effects: { mail: text => text.length } })
   ]
 })
