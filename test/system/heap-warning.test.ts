@@ -18,14 +18,22 @@ const machine = jsonMachine({
 const warnings = []
 const log = { info() {}, warn: (_, line) => warnings.push(line), error() {} }
 const node = await startNode({ dataDir: process.argv[1], listen: '127.0.0.1:0', ballast: '0', machine, log })
-const steps = []
-for (const command of [[70, false], [55, true], [0, true]]) {
-  await jsonClient(node).propose(command)
-  gc()
+const propose = (mebibytes, isKept) => jsonClient(node).propose([mebibytes, isKept])
+async function measureAfter(type) {
+  if (type === 'minor') gc({ type })
+  else gc()
   await setTimeout(50)
   const metrics = await (await fetch('http://' + node.address + '/metrics')).text()
   const gauge = name => metrics.match(new RegExp('^stretto_heap_' + name + '_bytes (.+)', 'm'))[1] / 2 ** 20
-  steps.push({ live: gauge('live'), limit: gauge('limit'), warnings: warnings.filter(line => /heap/.test(line)) })
+  return { live: gauge('live'), limit: gauge('limit'), warnings: warnings.filter(line => /heap/.test(line)) }
+}
+// The garbage comes in parts, because all that one command holds at the same time does count.
+for (let part = 0; part < 25; part++) await propose(8, false)
+await measureAfter('full')
+const steps = [await measureAfter('full'), await measureAfter('minor')]
+for (const mebibytes of [55, 1, 1, 1, 1, 1]) {
+  await propose(mebibytes, true)
+  steps.push(await measureAfter('full'))
 }
 kept.length = 0
 const { length } = await node.query(Uint8Array.of(0x92, 2, 0x91, 22))
@@ -38,14 +46,15 @@ interface Step {
   readonly warnings: readonly string[]
 }
 
-t.test('a node warns once when half of its heap is in use, and encodes an answer outside of it', async t => {
-  const flags = ['--max-old-space-size=128', '--expose-gc', '--input-type=module']
+t.test('a node warns at each tenth from half of its heap on, and encodes an answer outside of it', async t => {
+  const flags = ['--max-old-space-size=128', '--expose-gc', '--no-memory-reducer', '--input-type=module']
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, '--eval', program, t.testdir({})])
-  const { steps, length } = JSON.parse(stdout) as { steps: [Step, Step, Step]; length: number }
-  const [garbage, grown, unchanged] = steps
+  const { steps, length } = JSON.parse(stdout) as { steps: [Step, Step, Step, ...Step[]]; length: number }
+  const [garbage, scavenged, grown] = steps
   t.strictSame([garbage.limit, garbage.live < 64, garbage.warnings], [128, true, []], 'garbage does not count')
+  t.equal(scavenged.live, garbage.live, 'only a full collection shows what is garbage')
   t.ok(grown.live > 64, `${grown.live} MiB`)
   t.match(grown.warnings[0], /^the heap holds \d+ MiB of 128 MiB, .*--max-old-space-size/)
-  t.strictSame(unchanged.warnings, grown.warnings)
+  t.ok(steps.at(-1)!.warnings.length <= grown.warnings.length + 1, '5 MiB more pass one tenth at most')
   t.ok(length > 2 ** 24, 'its items alone would need 300 MiB')
 })
