@@ -13,9 +13,9 @@
 // - If the lease is still valid after an upload, the next generation begins with the uploaded records.
 
 import type { Index } from '../../raft/types.ts'
+import { baseOf } from '../objects/catalog.ts'
 import type { Generation } from '../objects/lineage.ts'
 import { type BackupPace, intervals } from '../pace.ts'
-import { baseOf } from '../restore/restore-plan.ts'
 
 /**
  * A moment as both clocks show it. Neither is enough alone: the monotonic clock (`now`) may stand still while the

@@ -19,6 +19,14 @@ export function layoutsOf(generation: Generation): BackupLayout[] {
   return [...(generation.hasFirstLayout ? [firstLayoutOf(generation.cluster)] : []), secondLayoutOf(generation)]
 }
 
+/**
+ * Returns the position at which the log of a restored ephemeral cluster continues that of its parent. Returns null for
+ * any other generation, whose log can be restored only from a full backup of its own.
+ */
+export function baseOf({ isEphemeral, parent }: Generation): ObjectPosition | null {
+  return isEphemeral === true && parent !== null ? { index: parent.index, chain: null, time: 0 } : null
+}
+
 /** Lists page by page, so that the caller can stop early, and so that no single step of the event loop is long. */
 export async function* listPages(
   store: ObjectStore,

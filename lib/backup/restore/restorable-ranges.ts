@@ -1,6 +1,6 @@
 // The spans of time that a continuous backup can restore.
 import type { Index } from '../../raft/types.ts'
-import { followLog, listLogs, listStates } from '../objects/catalog.ts'
+import { baseOf, followLog, listLogs, listStates } from '../objects/catalog.ts'
 import {
   type BackupHead,
   type Generation,
@@ -29,7 +29,7 @@ export interface GenerationContent {
   readonly generation: Generation
   readonly head: BackupHead | null
   readonly states: readonly StateObject[]
-  /** The log after the first of `states`. */
+  /** The log from the beginning of the first range on. */
   readonly logs: readonly LogObject[]
   /**
    * Each entry says that the cluster wrote nothing after `index` until `time`, so a range that ends at this index
@@ -43,19 +43,29 @@ export interface GenerationContent {
 /** Lists the ranges of all generations, oldest first. */
 export async function listRestorableRanges(store: ObjectStore, lineage: Lineage): Promise<RestorableRange[]> {
   const ranges: RestorableRange[] = []
-  for (const generation of lineage) ranges.push(...(await listGeneration(store, lineage, generation)).ranges)
+  for (const generation of lineage) ranges.push(...(await listGeneration(store, lineage, generation, ranges)).ranges)
   return ranges
 }
 
+/**
+ * @param earlier - The ranges of the generations before it. If they have the position with which an ephemeral cluster
+ *   began, its first range begins there, and needs no full backup of its own.
+ */
 export async function listGeneration(
   store: ObjectStore,
   lineage: Lineage,
-  generation: Generation
+  generation: Generation,
+  earlier: readonly RestorableRange[] = []
 ): Promise<GenerationContent> {
   // The head is read before the listing. Read afterwards, it could report newer uploads, which would seem to be lost.
   const head = (await unlessCorrupt(readBackupHead(store, generation))) ?? null
   const states = await listStates(store, generation)
-  const logs = states[0] === undefined ? [] : await listLogs(store, generation, states[0].index)
+  const base = restorableBase(lineage, generation, earlier)
+  const start = base ?? states[0]
+  const logs = start === undefined ? [] : await listLogs(store, generation, start.index)
+  // The records of a new cluster have no exact dates before its first upload.
+  const time = base === null ? undefined : followLog(logs, base)[0]?.time
+  const starts = time === undefined ? states : [{ ...base!, time }, ...states]
   const next = lineage[lineage.indexOf(generation) + 1]
   const branch = next?.parent != null && generationOf(lineage, next.parent) === generation ? next.parent : null
   // Only a closed head proves that nothing happened until the next generation: an owner that was lost may have
@@ -65,11 +75,19 @@ export async function listGeneration(
   const idleUntil = [head?.restorable, isWhole ? { index: branch.index, time: next!.time } : null].filter(
     end => end != null
   )
-  const ranges = rangesOf(generation, states, logs).map(range => {
+  const ranges = rangesOf(generation, starts, logs).map(range => {
     const times = idleUntil.map(end => (end.index === range.lastIndex ? end.time : 0))
     return { ...range, to: Math.max(range.to, ...times) }
   })
   return { generation, head, states, logs, idleUntil, ranges }
+}
+
+function restorableBase(lineage: Lineage, own: Generation, earlier: readonly RestorableRange[]): ObjectPosition | null {
+  const base = baseOf(own)
+  if (base === null) return null
+  const parent = generationOf(lineage, own.parent!)
+  const ranges = earlier.filter(({ generation }) => generation === parent?.number)
+  return ranges.some(({ firstIndex, lastIndex }) => firstIndex <= base.index && base.index <= lastIndex) ? base : null
 }
 
 /** Returns the ranges that end at a lost log object: later records were uploaded, but cannot be restored. */
@@ -88,21 +106,21 @@ export function interruptedRanges({
 /** Each full backup begins a new range, unless the log of the previous range reaches it without a gap. */
 function rangesOf(
   { cluster, number }: Generation,
-  states: readonly StateObject[],
+  starts: readonly (ObjectPosition | StateObject)[],
   logs: readonly LogObject[]
 ): RestorableRange[] {
   const ranges: RestorableRange[] = []
-  for (const state of states) {
-    const { index, time } = state
+  for (const start of starts) {
+    const { index, time } = start
     const range = ranges.at(-1)
     if (range !== undefined && index <= range.lastIndex) {
       const times = { from: Math.min(range.from, time), to: Math.max(range.to, time) }
       ranges[ranges.length - 1] = { ...range, ...times, backups: range.backups + 1 }
       continue
     }
-    const end = followLog(logs, state).at(-1) ?? state
+    const end = followLog(logs, start).at(-1) ?? start
     const reach = { from: time, to: Math.max(time, end.time), firstIndex: index, lastIndex: end.index }
-    ranges.push({ clusterId: cluster, generation: number, ...reach, backups: 1 })
+    ranges.push({ clusterId: cluster, generation: number, ...reach, backups: Number('parts' in start) })
   }
   return ranges
 }

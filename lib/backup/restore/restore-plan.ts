@@ -12,7 +12,15 @@ import { revisionOffset } from '../../offline/adopt-state.ts'
 import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
 import { advanceMsMax } from '../../state/cluster-time.ts'
-import { findNewestState, followLog, listLogs, listStates, readLogObject, readObject } from '../objects/catalog.ts'
+import {
+  baseOf,
+  findNewestState,
+  followLog,
+  listLogs,
+  listStates,
+  readLogObject,
+  readObject
+} from '../objects/catalog.ts'
 import {
   type BackupHead,
   type Branch,
@@ -72,14 +80,6 @@ export function planRestore(
 /** The plan and those that it continues, earliest first. */
 export function stagesOf(plan: RestorePlan): RestorePlan[] {
   return [...(plan.earlier === undefined ? [] : stagesOf(plan.earlier)), plan]
-}
-
-/**
- * Returns the position at which the log of a restored ephemeral cluster continues that of its parent. Returns null for
- * any other generation, whose log can be restored only from a full backup of its own.
- */
-export function baseOf({ isEphemeral, parent }: Generation): ObjectPosition | null {
-  return isEphemeral === true && parent !== null ? { index: parent.index, chain: null, time: 0 } : null
 }
 
 /** Plans everything that the generation has, or what it began with if it has never had anything restorable. */

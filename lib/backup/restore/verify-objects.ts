@@ -6,10 +6,10 @@ import { checkState } from '../../offline/check-state.ts'
 import { emptyStateOn, restoreState, stateDiskIn } from '../../offline/state-directory.ts'
 import { withTemporaryDirectory } from '../../offline/temporary-directory.ts'
 import type { CommandOwner } from '../../protocol/record.ts'
-import { followLog } from '../objects/catalog.ts'
+import { baseOf, followLog } from '../objects/catalog.ts'
 import { type Lineage, readLineage } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { openStateObject, uploadedBlocks } from './read-objects.ts'
+import { blocksOfGeneration, openStateObject } from './read-objects.ts'
 import { interruptedRanges, listGeneration, type RestorableRange } from './restorable-ranges.ts'
 import { countObjects, type RestoredMoment, type RestoreProgress, replayPlan } from './restore-cluster.ts'
 import { planRestore, type RestorePlan } from './restore-plan.ts'
@@ -74,13 +74,13 @@ async function readAllRanges(
   const all: RestorableRange[] = []
   const interrupted: RestorableRange[] = []
   for (const generation of lineage) {
-    const content = await listGeneration(store, lineage, generation)
+    const content = await listGeneration(store, lineage, generation, all)
     const { states, logs, ranges } = content
     interrupted.push(...interruptedRanges(content))
     for (const state of states) await readToEnd((await openStateObject(store, { generation, state })).snapshot)
     for (const { firstIndex, lastIndex } of ranges) {
-      const state = states.find(({ index }) => index === firstIndex)!
-      await readToEnd(uploadedBlocks(store, { generation, state, logs: followLog(logs, state), index: lastIndex }))
+      const state = states.find(({ index }) => index === firstIndex) ?? baseOf(generation)!
+      await readToEnd(blocksOfGeneration(store, { state, logs: followLog(logs, state), index: lastIndex }))
     }
     all.push(...ranges)
   }

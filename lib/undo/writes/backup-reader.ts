@@ -3,7 +3,7 @@
 // The log has commands and not their effects, so it is executed on a temporary copy of a full backup. If the cluster
 // was restored since, the replay follows the generations from which it descends, and leaves out the writes that a
 // restore has discarded. It never skips a gap in the log, because a write in the gap could be a conflict.
-import { followLog, listLogs, listStates } from '../../backup/objects/catalog.ts'
+import { baseOf, followLog, listLogs, listStates } from '../../backup/objects/catalog.ts'
 import { type Generation, generationOf, readLineage } from '../../backup/objects/lineage.ts'
 import type { ObjectPosition } from '../../backup/objects/object-names.ts'
 import { openStateObject } from '../../backup/restore/read-objects.ts'
@@ -13,7 +13,7 @@ import {
   type RestoreProgress,
   replayPlan
 } from '../../backup/restore/restore-cluster.ts'
-import { baseOf, type RestorePlan } from '../../backup/restore/restore-plan.ts'
+import type { RestorePlan } from '../../backup/restore/restore-plan.ts'
 import type { ObjectStore } from '../../backup/stores/object-store.ts'
 import { UsageError } from '../../base/errors/usage-error.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
