@@ -81,7 +81,7 @@ void ((start: typeof startNode) => {
   const [dataDir, machine, mail] = ['data', createMachine(), () => {}]
   const effects: EffectHandlers<typeof machine> = { charge: ({ seat }) => (seat > 0 ? 'paid' : 'declined'), mail }
   const bell = jsonMachine({ apply() {}, query() {} }, { state: { bell: timer() }, timers: { bell() {} } })
-  const anyMachine = <Given extends MemoryMachine>(given: Given) => start({ dataDir, machine: given })
+  const anyMachine = <Given extends MemoryMachine>(given: Given) => [given, start({ dataDir, machine: given })] as const
   type Machine = typeof machine
   type Starts<Given> = Accepts<Parameters<typeof start<Machine>>[0], { dataDir: string; machine: Machine } & Given>
   true satisfies Starts<{ effects: { charge: () => 'paid'; mail: typeof mail } }>

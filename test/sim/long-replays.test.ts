@@ -42,7 +42,7 @@ class ReplayingCluster extends SavingCluster {
     this.#applyMs.set(id, replayMs / unsavedCommands)
   }
 
-  /** Crashes all nodes, and starts the leader and `follower` again. That one lacks the last record, so it cannot win. */
+  /** Crashes all nodes, and starts the leader and `follower`, which lacks the last record and so cannot win. */
   async returnWith(follower: SimNode): Promise<void> {
     const { leader } = this
     follower.crash('killed')
