@@ -6,6 +6,9 @@ import { taskMethodsOf } from '../../lib/machine/json-tasks/task-executor.ts'
 import { effect, timer } from '../../lib/machine/machine.ts'
 import { MachineHost } from '../../lib/machine/run/host.ts'
 import { MachineRelease } from '../../lib/machine/run/release.ts'
+import { keySpace, taskGroupOf } from '../../lib/machine/run/rows/keys.ts'
+import { backOffsIn } from '../../lib/machine/run/tasks/stored-back-offs.ts'
+import { latestStoredDate } from '../../lib/machine/run/tasks/stored-tasks.ts'
 import { unpack } from '../../lib/protocol/msgpack.ts'
 import { commandContext } from '../../lib/state/application/command-context.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
@@ -36,8 +39,19 @@ class Leader {
       results: { mail: (_, text) => void this.journal.push(`mail ${text.length}`) }
     }
   )
-  readonly executor = this.#createExecutor()
+  executor = this.#createExecutor()
   #index = 0
+
+  /** The rows that every replica has. */
+  get rows() {
+    return tasksOf(this.#machine)!.rows
+  }
+
+  /** Another leader takes over from these rows. */
+  replace(): void {
+    this.executor.stop()
+    this.executor = this.#createExecutor()
+  }
 
   propose(...command: Command): void {
     this.#execute(jsonBytes(command), 18)
@@ -63,7 +77,9 @@ class Leader {
 
   #createExecutor() {
     const tasks = tasksOf(this.#machine)!
-    const release = new MachineRelease(tasks.definition, { mail() {} })
+    const release = new MachineRelease(tasks.definition, {
+      mail: text => (text === '' ? new Promise(() => {}) : undefined)
+    })
     tasks.host = new MachineHost(release, { env: this.time.env('leader'), warn() {} })
     return taskMethodsOf(this.#machine, tasks.host).createTaskExecutor!(() => this.wakes++)
   }
@@ -146,4 +162,23 @@ t.test('a timer still fires if a command keeps it in the place from which the le
   move()
   leader.settle()
   t.strictSame(leader.journal, ['bell 1'])
+})
+
+t.test('the log has the end of a correction of the date, so that no successor repeats it', async t => {
+  const leader = new Leader()
+  leader.propose('bell', 1, 1_000)
+  leader.settle()
+  leader.terms.date = start - 100_000
+  leader.settle()
+  t.equal(latestStoredDate(leader.rows), start - 100_000)
+})
+
+t.test('the log has the back-off of an effect that has ended its leader', async t => {
+  const leader = new Leader()
+  // The handler never finishes an empty mail.
+  leader.propose('mail', 0, 'endless')
+  leader.settle()
+  leader.replace()
+  leader.settle()
+  t.equal(backOffsIn(leader.rows.get(keySpace.attempt + taskGroupOf('effect', 'mail'))).length, 1)
 })

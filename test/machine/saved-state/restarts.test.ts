@@ -214,3 +214,20 @@ void t.test('a copy of the context is saved without its functions, and the conte
   t.strictSame(await copying.query(), before)
   await t.rejects(keeping.save(), /`state.last` is the context of a command: save a copy/)
 })
+
+void t.test('a field that a command has emptied does not get its initial value back', async t => {
+  const create = () => ({
+    coupon: 'welcome' as string | undefined,
+    apply(): void {
+      this.coupon = undefined
+    },
+    query(): boolean {
+      return this.coupon === undefined
+    }
+  })
+  const replica = new MemoryReplica(create, [theSwitch, 'redeem'])
+  await replica.catchUp()
+  await replica.save()
+  await replica.restart()
+  t.equal(await replica.query(), true)
+})
