@@ -153,6 +153,50 @@ void t.test('a private field that SWC has compiled and minified is refused, unli
   t.doesNotThrow(() => saved(null, { Open: classOf('Object.defineProperty') }))
 })
 
+void t.test('private methods survive however they are called, and static ones need no constructor', async t => {
+  const sources = [
+    'class A { sum = 0; #all() { return this.sum } add(n) { this.sum += n; return [this].map(a => a.#all())[0] } }',
+    'class A { sum = 0; get #all() { return this.sum } add(n) { const a = this; a.sum += n; return a.#all } }',
+    `class A { static #one = 1; static #of(n) { return n.valueOf() } static of(n) { return this.#of(n) * this.#one }
+      constructor(n) { this.sum = A.of(n) } add(n) { return this.sum += n } }`
+  ]
+  for (const source of sources)
+    for (const minify of [false, true]) {
+      const Sum = await compiled(source, 'es2022', minify)
+      t.equal(restarted(Reflect.construct(Sum, [5]), { Sum }).add(2), source.includes('static') ? 7 : 2)
+    }
+})
+
+void t.test('the private methods that TypeScript and Babel have compiled survive a minifier', async t => {
+  const helpers = `const s = new WeakSet(), m = function () { return 7 }
+    const ts = (o, s, kind, m) => s.has(o) && m.call(o), babel = (s, o, m) => s.has(o) && m;`
+  for (const use of ['ts(this,s,"a",m)', 'babel(s,this,m).call(this)']) {
+    const Sum = new Function(`${helpers} return class{constructor(){s.add(this)}add(){return ${use}}}`)()
+    t.equal(restarted(new Sum(), { Sum }).add(), 7)
+  }
+})
+
+void t.test('a minified call that passes a number or a constant is not taken for a private field', async t => {
+  const helpers = `const limit = { cents: 9 }
+    function add(to, n) { return to.sum += n } function log(each, text) { each.text = text }`
+  const sources = [
+    'class { constructor() { this.sum = 0; log(this, 1) } add() { return add(this, 1) } }',
+    'class { constructor() { if (!this.sum) { this.sum = 0 } } try() { add(this, limit) } add() { log(this, limit); return 1 } }'
+  ]
+  for (const source of sources) {
+    const Sum = await compiled(`${source}\n${helpers}`, 'es2022', true)
+    t.equal(restarted(new Sum(), { Sum }).add(1), 1)
+  }
+})
+
+void t.test('a private field is refused also behind an accessor, an inlined helper or one of Babel', async t => {
+  const source = 'class { @(accessor => accessor) accessor sum = 0; add(n) { return this.sum += n } }'
+  const inlined = runInNewContext('(class{get(){var r,s;return t(r=this,s=a,"read from private field"),s.get(r)}})')
+  const ofBabel = runInNewContext('(class{constructor(){e(this,i,0)}add(t){return n(i,this,r(i,this)+t)}})')
+  const accessors = [await compiled(source, 'es2022', false), await compiled(source, 'es2022', true)]
+  for (const Hidden of [...accessors, inlined, ofBabel]) t.throws(() => saved(null, { Hidden }), /has private fields/)
+})
+
 void t.test('a function in an instance asks for the two functions, and a long path shows only its end', async t => {
   const withFunction = Object.assign(new Price(1), { cents: () => 1 })
   t.throws(() => saved(withFunction, { Price }), /`state.value.cents` is a function: list the class that holds it as/)
