@@ -52,7 +52,7 @@ function mutated(sample: Uint8Array, random: Random): Uint8Array {
     const from = random.below(bytes.length + 1)
     const insertions = [
       [],
-      [random.below(24)],
+      [random.below(25)],
       [random.below(256)],
       [255, 255, 255, 255, 15],
       bytes.slice(from, from + 9)
