@@ -7,7 +7,7 @@ import type { Test } from 'tap'
 /** Replaces a function of `node:fs` until the end of the test, or until the returned function is called. */
 export function replaceFunction(
   t: Test,
-  name: 'fsync' | 'readFile' | 'readSync' | 'write' | 'writeSync',
+  name: 'fsync' | 'readFile' | 'readSync' | 'rename' | 'write' | 'writeSync',
   replacement: unknown
 ): () => void {
   const original = fileSystem[name]

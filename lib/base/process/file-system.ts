@@ -44,6 +44,7 @@ export const realFileSystem: FileSystem = {
   readdir: (path, done) => fs.readdir(path, done),
   mkdir: (path, done) => fs.mkdir(path, 0o700, error => done(error)),
   rm: (path, done) => fs.rm(path, { recursive: true, force: true }, done),
-  rename: (from, to, done) => fs.rename(from, to, done),
+  // Deno passes undefined for a success.
+  rename: (from, to, done) => fs.rename(from, to, error => done(error ?? null)),
   accessSync: path => fs.accessSync(path)
 }

@@ -81,3 +81,10 @@ t.test(
     t.equal(refusals, 0)
   }
 )
+
+t.test('a save succeeds where rename passes no argument to its callback, as in Deno', async t => {
+  const { rename } = fileSystem
+  replaceFunction(t, 'rename', (from: string, to: string, done: () => void) => rename(from, to, () => done()))
+  const file = new AtomicStateFile(temporaryPath(t))
+  t.equal(await new Promise(resolve => file.save([Uint8Array.of(1)], resolve)), null)
+})
