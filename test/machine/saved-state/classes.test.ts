@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm'
 import { transformSync } from 'esbuild'
 import { t } from 'tap'
 import { jsonMachine } from '../../../lib/machine/json-machine.ts'
-import type { AnyClass, Classes } from '../../../lib/machine/saved-state/classes.ts'
+import type { AnyClass, Classes, ConvertedClass } from '../../../lib/machine/saved-state/classes.ts'
 
 /** A machine without `save` and `load`. */
 class Holder {
@@ -246,6 +246,20 @@ void t.test('the first entry of a class saves, and the others still load', async
   t.doesNotThrow(() => saved(null, both, new LoadingHolder()), 'an entry that only loads may have `toJSON`')
   const url = { type: URL, save: String, load: (href: string) => new URL(href) }
   t.throws(() => saved(null, { URL2: url, URL }), /classes.URL cannot restore private fields: list the former class/)
+})
+
+void t.test('classes that share a prototype, as the clones of decimal.js do, need an entry each', async t => {
+  const prototype = {}
+  function entryWith(digits: number): ConvertedClass<object, object> {
+    function Decimal(): void {}
+    Decimal.prototype = prototype
+    const load = () => Object.assign(Object.create(prototype), { constructor: Decimal, digits })
+    return { type: Decimal, save: () => 0, load }
+  }
+  const classes = { Money: entryWith(2), Rate: entryWith(9) }
+  const numbers = [classes.Money.load(0), classes.Rate.load(0)]
+  t.match(restarted(numbers, classes), [{ digits: 2 }, { digits: 9 }])
+  t.throws(() => saved(numbers, { Money: classes.Money }), /is an instance of Decimal/)
 })
 
 void t.test('a converter that throws fails the load with the name of its class', async t => {
