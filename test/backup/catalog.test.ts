@@ -68,11 +68,11 @@ t.test('an object is corrupt if it begins or ends otherwise than its name says',
 })
 
 t.test('a restore refuses objects with a gap or of another history, and skips what overlaps', async t => {
-  const { store, generation, put } = await emptyGeneration()
+  const { store, put } = await emptyGeneration()
   const read = async (logs: readonly LogObject[], chain: number | null = start.chain): Promise<number[]> => {
     const state: StateObject = { ...start, chain, time: 1, revision: 0, bytes: 1, parts: [], isComplete: true }
     const firsts: number[] = []
-    for await (const each of blocksOfGeneration(store, { generation, state, logs, index: logs.at(-1)!.index }))
+    for await (const each of blocksOfGeneration(store, { state, logs, index: logs.at(-1)!.index }))
       firsts.push(...each.blocks.map(({ first }) => first))
     return firsts
   }

@@ -78,7 +78,7 @@ class Leader {
   #createExecutor() {
     const tasks = tasksOf(this.#machine)!
     const release = new MachineRelease(tasks.definition, {
-      mail: text => (text === '' ? new Promise(() => {}) : undefined)
+      mail: (text: string) => (text === '' ? new Promise(() => {}) : undefined)
     })
     tasks.host = new MachineHost(release, { env: this.time.env('leader'), warn() {} })
     return taskMethodsOf(this.#machine, tasks.host).createTaskExecutor!(() => this.wakes++)
