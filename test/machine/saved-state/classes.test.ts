@@ -268,6 +268,14 @@ void t.test('a converter that throws fails the load with the name of its class',
   t.throws(() => loaded(bytes, classes), /^the class Price cannot load an instance: text.trim is not a function/)
 })
 
+void t.test('a converter must return an instance, unless the `load` of the machine can make one', async t => {
+  const classes = { Price: { ...convertedPrice, load: (cents: number) => cents } }
+  const bytes = saved(new Price(5), classes)
+  t.throws(() => loaded(bytes, classes), /classes.Price.load must return an instance, because the machine has no/)
+  t.strictSame(loaded(bytes, classes, new LoadingHolder()), { value: 5 })
+  t.ok(loaded(bytes, { Price: { ...convertedPrice, load: () => new Holder() }, Holder }) instanceof Holder)
+})
+
 void t.test('a `save` that returns another instance of its class fails before the heap is full', async t => {
   class Recent extends Array<number> {}
   const classes = { Recent: { type: Recent, save: (list: Recent) => list.slice(), load: (list: []) => list } }
@@ -276,23 +284,12 @@ void t.test('a `save` that returns another instance of its class fails before th
 
 void t.test('a converter that would merge two keys fails the load', async t => {
   const flattening = { Price: { ...convertedPrice, load: (cents: number) => cents } }
+  const flattened = (value: unknown): unknown =>
+    loaded(saved(value, flattening, new LoadingHolder()), flattening, new LoadingHolder())
   const prices = [new Price(5), new Price(5), new Price(7)]
   for (const collection of [new Set(prices), new Map(prices.map((price, at) => [price, at]))]) {
-    const bytes = saved(collection, flattening)
-    t.throws(() => loaded(bytes, flattening), /gives two keys of a Map or Set one value/)
-    t.strictSame(loaded(bytes, { Price: convertedPrice }), collection)
+    t.throws(() => flattened(collection), /gives two keys of a Map or Set one value/)
+    t.strictSame(restarted(collection, { Price: convertedPrice }), collection)
   }
-  t.strictSame(
-    restarted(
-      new Map([
-        [1, prices[0]],
-        [2, prices[1]]
-      ]),
-      flattening
-    ),
-    new Map([
-      [1, 5],
-      [2, 5]
-    ])
-  )
+  t.strictSame(flattened(new Map(prices.entries())), new Map([5, 5, 7].entries()))
 })
