@@ -260,8 +260,9 @@ async function cutOnParent(
   if (base === null || time < generation.time || states.some(each => each.time <= time)) return null
   const logs = followLog(await listLogs(store, generation, base.index), base)
   const end = logs.at(-1)
-  if (![...logs, ...idleUntil, ...states].some(each => each.index <= (end?.index ?? 0) && each.time >= time))
-    return null
+  // The first records have no exact dates, so a moment before their upload is left to the parent's last range.
+  if (end === undefined || time < logs[0]!.time) return null
+  if (![...logs, ...idleUntil, ...states].some(each => each.index <= end.index && each.time >= time)) return null
   return planOnParent(
     store,
     lineage,
