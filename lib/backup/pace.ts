@@ -80,6 +80,9 @@ export function pauseAfterFaults({ uploadMs }: BackupPace, faults: number): numb
   return uploadMs * 2 ** Math.min(faults - 2, 3)
 }
 
+/** A restore reads each generation since the last full backup. After this many, the next full backup is overdue. */
+export const generationsPerFullBackup = 16
+
 /** Returns the waits that are fractions of the main intervals. The comments give their lengths at the usual pace. */
 export function shortWaits({ headMs, uploadMs, stateMsMax }: BackupPace) {
   return {

@@ -35,7 +35,7 @@ import {
   readLineageEnd
 } from '../objects/lineage.ts'
 import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
-import { type BackupPace, pauseAfterFaults, shortWaits } from '../pace.ts'
+import { type BackupPace, generationsPerFullBackup, pauseAfterFaults, shortWaits } from '../pace.ts'
 import { formatMoment, listGeneration } from '../restore/restorable-ranges.ts'
 import { restoreMember } from '../restore/restore-cluster.ts'
 import { highestRevision, planBranch, planNewest, type RestorePlan, stagesOf } from '../restore/restore-plan.ts'
@@ -77,8 +77,6 @@ export interface ColdStartParts {
 }
 
 const progressLineMs = 10_000
-/** A restore reads each generation since the last full backup. After this many, the next full backup is overdue. */
-const generationsPerFullBackup = 16
 
 /** Gives a new cluster its first log and state, as its continuous backup requires. */
 export class ColdStart {
