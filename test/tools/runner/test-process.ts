@@ -47,6 +47,8 @@ for (let job = first!; job !== ''; ) {
   t.comment(`${(processorSeconds() - cpuBefore).toFixed(1)} s of processor time: ${job}`)
   job = await nextJob()
 }
+// Present nodes refuse the clients of earlier releases. Some of those dial for ever to give up their locks at `close`.
+if (env['RELEASES'] !== undefined) setTimeout(() => process.exit(), 1_000).unref()
 
 /** An earlier file may have changed variables, or left a copy in `process.env`, in which setting TZ has no effect. */
 function restoreEnvironment(): void {
