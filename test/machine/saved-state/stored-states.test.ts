@@ -77,3 +77,22 @@ void t.test('the fields of a machine without `save`', async t => {
   )
   t.equal(toHex(wrapper.save()), toHex(bytes))
 })
+
+void t.test('objects that are locked', async t => {
+  const bytes = bytesOf(
+    // The objects 0 and 1 are the fields and their Map, which is frozen.
+    '02 16 0a 01 00 07056c6f616e73 1702 0e06',
+    // Object 2 is a frozen `Loan`, whose `page` is object 3, a sealed array. A lock has no number of its own.
+    '070161 1702 13 01 07044c6f616e 02 02 070464617973 03 070470616765 0407 1701 0c01 0401',
+    '070162 0902 070163 0903'
+  )
+  const library = new Library()
+  const wrapper = jsonMachine(library, { classes: { Loan } })
+  wrapper.load(bytes)
+  const [loan, sameLoan, pages] = library.loans.values() as Iterable<Loan>
+  deepStrictEqual(loan, Object.assign(new Loan(), { days: 7, page: [1] }))
+  t.ok(sameLoan === loan && pages === loan.page)
+  t.ok(Object.isFrozen(library.loans))
+  t.ok(Object.isFrozen(loan) && Object.isSealed(pages) && !Object.isFrozen(pages))
+  t.equal(toHex(wrapper.save()), toHex(bytes))
+})
