@@ -75,6 +75,11 @@ void t.test('the fields of a machine keep each kind of lock', async t => {
   t.strictSame(restarted(Object.preventExtensions(Uint8Array.of(1))), Uint8Array.of(1))
 })
 
+void t.test('an empty array keeps a writable length unless it was frozen', async t => {
+  for (const lock of [Object.preventExtensions, Object.seal]) t.equal(restarted(lock([]) as unknown[]).pop(), undefined)
+  t.throws(() => (restarted(Object.freeze([])) as unknown as unknown[]).pop(), TypeError)
+})
+
 void t.test('the bytes of a lock are fixed, and only format 2 has them', async t => {
   const locked = [Object.preventExtensions([1]), Object.seal([1]), Object.freeze([1])]
   const hex = '02 16 0a 01 00 070576616c7565 0c03 1700 0c010401 1701 0c010401 1702 0c010401'
