@@ -48,7 +48,10 @@ async function assurancesOf(site: OperatedCluster, members: readonly SimNode[]):
 
 /** Stops a voter if a command allows that, and requires a write to succeed. Resolves with whether it has done so. */
 async function stopIfAllowed(site: OperatedCluster, steps: readonly string[]): Promise<boolean> {
-  const members = site.nodes.filter(node => statusOf(node)?.clusterId === site.clusterId)
+  // Once all disks are lost, the nodes can found another cluster, and the commands then judge that one.
+  const ids = site.nodes.flatMap(node => statusOf(node)?.clusterId ?? [])
+  const clusterId = ids.length === site.nodes.length && new Set(ids).size === 1 ? ids[0] : site.clusterId
+  const members = site.nodes.filter(node => statusOf(node)?.clusterId === clusterId)
   const leader = members.map(node => statusOf(node)!).find(({ role }) => role === 'leader')
   const votes = leader?.members.filter(({ role }) => role === 'voter')
   // With fewer than three voters, `wait-ready` accepts that a restart interrupts the writes.
@@ -90,6 +93,10 @@ async function run(seed: number): Promise<boolean> {
 for (const seed of freshSeeds(Number(process.env['FC_RUNS'] ?? eventNames.length))) {
   t.test(`a voter may stop when the commands say so: seed ${seed}`, t => t.resolves(run(seed)))
 }
+
+t.test('three empty nodes that have founded a cluster with one voter are judged as that cluster', async t => {
+  t.equal(await run(2_595_442), false)
+})
 
 t.test('the commands allow a stop once a voter that had joined with --learner has replaced its disk', async t => {
   for (const needsOperator of [false, true]) {
