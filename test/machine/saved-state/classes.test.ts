@@ -167,6 +167,16 @@ void t.test('private methods survive however they are called, and static ones ne
     }
 })
 
+void t.test('private members are found although esbuild has escaped letters of their names', async t => {
+  for (const name of ['prüfe', 'ändern', '𠮷']) {
+    const method = `class { sum = 5; #${name}() { return this.sum } add(n) { return this.#${name}() + n } }`
+    const Sum = await compiled(method, 'es2022', false)
+    t.equal(restarted(new Sum(), { Sum }).add(2), 7)
+    const Hidden = await compiled(`class { #${name} = 0; add(n) { return this.#${name} += n } }`, 'es2022', false)
+    t.throws(() => saved(null, { Hidden }), /has private fields/)
+  }
+})
+
 void t.test('the private methods that TypeScript and Babel have compiled survive a minifier', async t => {
   const helpers = `const s = new WeakSet(), m = function () { return 7 }
     const ts = (o, s, kind, m) => s.has(o) && m.call(o), babel = (s, o, m) => s.has(o) && m;`
