@@ -181,7 +181,8 @@ void t.test('the private methods that TypeScript and Babel have compiled survive
   const helpers = `const s = new WeakSet(), m = function () { return 7 }
     const ts = (o, s, kind, m) => s.has(o) && m.call(o), babel = (s, o, m) => s.has(o) && m;`
   for (const use of ['ts(this,s,"a",m)', 'babel(s,this,m).call(this)']) {
-    const Sum = new Function(`${helpers} return class{constructor(){s.add(this)}add(){return ${use}}}`)()
+    const code = `${helpers} export default class{constructor(){s.add(this)}add(){return ${use}}}`
+    const { default: Sum } = await import(`data:text/javascript,${encodeURIComponent(code)}`)
     t.equal(restarted(new Sum(), { Sum }).add(), 7)
   }
 })

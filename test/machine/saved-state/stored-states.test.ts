@@ -91,7 +91,8 @@ void t.test('objects that are locked', async t => {
   wrapper.load(bytes)
   const [loan, sameLoan, pages] = library.loans.values() as Iterable<Loan>
   deepStrictEqual(loan, Object.assign(new Loan(), { days: 7, page: [1] }))
-  t.ok(sameLoan === loan && pages === loan.page)
+  t.equal(sameLoan, loan)
+  t.equal(pages, loan.page)
   t.ok(Object.isFrozen(library.loans))
   t.ok(Object.isFrozen(loan) && Object.isSealed(pages) && !Object.isFrozen(pages))
   t.equal(toHex(wrapper.save()), toHex(bytes))
