@@ -1,6 +1,7 @@
-// Which times between two generations of a continuous backup can be restored.
-import { join } from 'node:path'
-import { t } from 'tap'
+// Which times at the edges of a generation of a continuous backup can be restored.
+import { readdirSync, rmSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { type Test, t } from 'tap'
 import { claimGeneration, readBackupHead, readLineage, writeBackupHead } from '../../lib/backup/objects/lineage.ts'
 import { planRestore } from '../../lib/backup/restore/restore-plan.ts'
 import { DirectoryStore } from '../../lib/backup/stores/directory-store.ts'
@@ -8,15 +9,20 @@ import { realEnv } from '../../lib/base/process/real-env.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { until } from '../helpers/time/awaited.ts'
 
-t.test('the time until the next generation is restored only if the owner has closed the backup', async t => {
+/** Returns the closed backup of one cluster, and its directory. */
+async function closedBackup(t: Test) {
   const directory = t.testdir({ backup: {} })
-  const backupTo = `file://${directory}/backup`
+  const location = join(directory, 'backup')
+  const backupTo = `file://${location}`
   const node = await startStore({ listen: '127.0.0.1:0', ballast: '0', dataDir: join(directory, 'n1'), backupTo })
   await node.db.put('a', '1')
   await until('the backup is restorable', () => node.status().backup!.restorableUpTo !== null)
   await node.stop()
+  return { store: new DirectoryStore(backupTo, location, realEnv()), location }
+}
 
-  const store = new DirectoryStore(backupTo, join(directory, 'backup'), realEnv())
+t.test('the time until the next generation is restored only if the owner has closed the backup', async t => {
+  const { store } = await closedBackup(t)
   const [owner] = await readLineage(store)
   const head = (await readBackupHead(store, owner!))!
   const { index } = await planRestore(store, [owner!], {})
@@ -29,4 +35,13 @@ t.test('the time until the next generation is restored only if the owner has clo
   // An owner that was lost may have acknowledged writes after its last upload.
   await writeBackupHead(store, owner!, { ...head, isClosed: false })
   await t.rejects(planRestore(store, lineage, { time }), { message: /cannot restore \S+: the nearest moment is / })
+})
+
+t.test('a time is refused with its cause if only the head of a generation is left', async t => {
+  const { store, location } = await closedBackup(t)
+  for (const name of readdirSync(location, { recursive: true, encoding: 'utf8' }))
+    if (['state', 'log'].includes(basename(name))) rmSync(join(location, name), { recursive: true })
+  // A generation whose record is lost has no date.
+  const lineage = (await readLineage(store)).map(generation => ({ ...generation, time: 0 }))
+  await t.rejects(planRestore(store, lineage, { time: Date.now() }), { message: /it has no complete full backup$/ })
 })

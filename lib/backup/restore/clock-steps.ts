@@ -47,6 +47,8 @@ function runsOf({ generation, states, logs, idleUntil }: GenerationContent, prev
     if (runs.at(-1)?.slice(-2).some(isLater) ?? true) runs.push([each])
     else runs.at(-1)!.push(each)
   }
+  // A generation that has lost its record and all its data has only a head.
+  if (runs.length === 0) return runs
   // These dates are lower bounds, so they contradict only a log object that was certainly written later.
   for (const end of idleUntil.filter(({ time }) => time > 0)) {
     const run = runs.at(-1)!
