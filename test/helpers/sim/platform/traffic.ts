@@ -179,6 +179,8 @@ class TrafficRun {
   async #losePermission({ part, ms }: Switch<'lost-permission'>, old: Instance): Promise<Instance> {
     const fleet = this.#fleet
     const next = await this.#startAndSettle(old)
+    // The mails of a shop can overrun the short log. That takes a full backup, which only a listing can confirm.
+    if (part === 'listings' && fleet.shopRecord !== null) await fleet.pass(settleMs)
     fleet.isCalm = false
     fleet.bucket!.refusedParts.set(old.node.host, part)
     await fleet.pass(ms)
