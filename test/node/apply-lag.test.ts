@@ -5,16 +5,14 @@ import { ApplyLag } from '../../lib/node/health/apply-lag.ts'
 type Parts = ConstructorParameters<typeof ApplyLag>[0]
 
 /** A follower of term 2 that has applied record 5. */
-const replaying = { role: 'follower', commit: 9, appliedTerm: 1, stateAgeMs: 2_001, protocol: 7, comparedIndex: 5 }
+const replaying = { role: 'follower', commit: 9, appliedTerm: 1, stateAgeMs: 2_001 }
 
 function lagOf(changes: Partial<typeof replaying>): ApplyLag {
-  const { role, commit, appliedTerm, stateAgeMs, protocol, comparedIndex } = { ...replaying, ...changes }
+  const { role, commit, appliedTerm, stateAgeMs } = { ...replaying, ...changes }
   return new ApplyLag({
     raft: { status: { role, term: 2, commit } },
     machine: { applied: { term: appliedTerm, index: 5 } },
-    peers: new Map([['peer', { protocol: [7, protocol] }]]),
-    leaderContact: { stateAgeMs },
-    comparedIndexOf: () => comparedIndex
+    leaderContact: { stateAgeMs }
   } as unknown as Parts)
 }
 
@@ -31,9 +29,4 @@ t.test('a node is behind while it lacks an old record, and far behind after one 
     const seen = [0, 999, 1_000].flatMap(now => (lag.review(now), [lag.isBehind, lag.isFarBehind]))
     t.strictSame(seen, [isBehind, false, isBehind, false, isBehind, isBehind], text)
   }
-})
-
-t.test('only a voter of 0.15.0 that has hashed no later state may hide a lag', async t => {
-  const found = [{}, { protocol: 8 }, { comparedIndex: 6 }].map(changes => lagOf(changes).mayHideLag('peer'))
-  t.strictSame(found, [true, false, false])
 })

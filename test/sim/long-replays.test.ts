@@ -2,7 +2,6 @@
 // other can.
 import { type Test, t } from 'tap'
 import { ApplyLag } from '../../lib/node/health/apply-lag.ts'
-import { StuckMembers } from '../../lib/node/health/stuck-members.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { freshSeeds } from '../helpers/seeds.ts'
 import { SavingCluster, slowCounter } from '../helpers/sim/saving-cluster.ts'
@@ -62,12 +61,6 @@ class ReplayingCluster extends SavingCluster {
   }
 }
 
-/** The node speaks the protocol of 0.15.0, and nobody learns of its lag. */
-function actAsPreviousRelease(t: Test, node: SimNode): void {
-  node.parts = { ...node.parts, protocol: [6, 7] }
-  t.capture(StuckMembers.prototype, 'isBehind', () => false)
-}
-
 t.test('the preferred voter leads again only after its replay, and no call fails', async t => {
   const { scene, leader } = await ReplayingCluster.start('have saved')
   const { term } = scene
@@ -112,22 +105,12 @@ t.test('of two replaying voters, the follower takes over at the end of a shorter
   await scene.checkReturn(t, 4_000 + 2_500, follower)
 })
 
-for (const release of ['this release', '0.15.0'])
-  t.test(`a replaying leader keeps the lead beside a voter of ${release} with a longer replay`, async t => {
-    const { scene, leader, follower } = await ReplayingCluster.start('have not saved')
-    if (release === '0.15.0') actAsPreviousRelease(t, follower)
-    scene.slowDown(leader, 4_000)
-    scene.slowDown(follower, 30_000)
-    await scene.returnWith(follower)
-    await scene.checkReturn(t, 4_000 + 1_500, leader)
-  })
-
-t.test('a replaying leader hands over to a voter of 0.15.0 whose state hash shows that it is ahead', async t => {
-  const { scene, leader, follower } = await ReplayingCluster.start('have saved')
-  actAsPreviousRelease(t, follower)
-  scene.slowDown(leader, 30_000)
+t.test('a replaying leader keeps the lead beside a voter with a longer replay', async t => {
+  const { scene, leader, follower } = await ReplayingCluster.start('have not saved')
+  scene.slowDown(leader, 4_000)
+  scene.slowDown(follower, 30_000)
   await scene.returnWith(follower)
-  await scene.checkReturn(t, 3_500, follower)
+  await scene.checkReturn(t, 4_000 + 1_500, leader)
 })
 
 t.test('a leader that is busy with its own commands keeps the lead', async t => {
