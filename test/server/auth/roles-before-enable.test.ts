@@ -7,7 +7,7 @@ import { setImmediate } from 'node:timers/promises'
 import { type Test, t } from 'tap'
 import { WebSocket } from 'ws'
 import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
-import { type ClientOptions, connect } from '../../../lib/client/client.ts'
+import { type Client, type ClientOptions, connect } from '../../../lib/client/client.ts'
 import { loadAccess } from '../../../lib/console/session/access.ts'
 import { type StoreOptions, startStore } from '../../../lib/embedded/embed.ts'
 import { ask } from '../../helpers/cluster/real-cluster.ts'
@@ -166,6 +166,64 @@ t.test('an open node ignores an invalid login, as that of a proxy, until it beco
   await early.put('cards/a', '1')
   await db.auth.setPassword('page', 'other')
   t.equal(await outcomeOf(early.put('cards/a', '2')), denied)
+})
+
+/** The outcomes of a write that the role `page` does not cover: by a new client, over HTTP, and by etcd's API. */
+async function outcomesOf({ address, client }: Awaited<ReturnType<typeof clusterOf>>, login: ClientOptions) {
+  const authorization =
+    login.token === undefined ? `Basic ${base64(`page:${login.password}`)}` : `Bearer ${login.token}`
+  const send = async (method: string, path: string, body: string) =>
+    (await ask(address, path, { method, headers: { authorization }, body })).status < 300
+  return [
+    await outcomeOf(client(login).put('cards/a', '1')),
+    await send('PUT', '/v1/kv/cards/a', '1'),
+    await send('POST', '/v3/kv/put', JSON.stringify({ key: base64('cards/a') }))
+  ]
+}
+
+const [lockedOut, admitted] = [
+  ['UNAUTHENTICATED', false, false],
+  ['allowed', true, true]
+]
+const password = { user: 'page', password: 'a password' }
+const endings: Record<string, [usesToken: boolean, (db: Client<string>) => Promise<unknown>]> = {
+  'a revoked token': [true, db => db.auth.revokeToken('page')],
+  'the token of a deleted user': [true, db => db.auth.deleteUser('page')],
+  'a replaced password': [false, db => db.auth.setPassword('page', 'another password')],
+  'the password of a deleted user': [false, db => db.auth.deleteUser('page')]
+}
+
+for (const [name, [usesToken, end]] of Object.entries(endings)) {
+  t.test(`${name} gains no access at an open node, until auth disable`, async t => {
+    const cluster = await clusterOf(t, {})
+    await cluster.db.auth.addUser('other', null)
+    const login = usesToken ? { token: cluster.token } : password
+    const running = cluster.client(login)
+    await running.put('config/a', '1')
+    const watch = running.watch({ prefix: 'config/', fromRevision: 1 })[Symbol.asyncIterator]()
+    await watch.next()
+    const next = outcomeOf(watch.next())
+    await end(cluster.db)
+    await cluster.db.put('config/a', '2')
+    t.strictSame([await next, await outcomeOf(running.get('cards/a'))], ['UNAUTHENTICATED', 'UNAUTHENTICATED'])
+    t.strictSame(await outcomesOf(cluster, login), lockedOut)
+    await cluster.db.auth.disable()
+    t.strictSame(await outcomesOf(cluster, login), admitted)
+  })
+}
+
+t.test('an expired token gains no access at an open node, and one of root loses none', async t => {
+  const cluster = await clusterOf(t, {})
+  const { auth } = cluster.db
+  await auth.addUser('root', null)
+  await auth.grantRole('root', 'root')
+  const ofRoot = { token: await auth.createToken('root', { user: 'root', ttl: '1s' }) }
+  const limited = { token: await auth.createToken('short', { user: 'page', ttl: '1s' }) }
+  await until('the token has expired', async () => (await outcomesOf(cluster, limited))[0] !== denied)
+  for (const when of ['while the table has the tokens', 'once a change has removed them']) {
+    t.strictSame([await outcomesOf(cluster, limited), await outcomesOf(cluster, ofRoot)], [lockedOut, admitted], when)
+    await auth.addRole(when.replaceAll(' ', '-'))
+  }
 })
 
 t.test('a certificate can add its own user, is limited by its roles, and recovers the password of root', async t => {
