@@ -1,6 +1,6 @@
 // One instance of the chat: a node, the files of the page, and a WebSocket for tRPC.
 //
-// Without variables, it is a single node. For three instances behind a load balancer, give each its own ID and PORT,
+// In development, it is a single node without variables. For three instances, give each its own ID and PORT,
 // and all of them CLUSTER=n1=127.0.0.1:7101,n2=127.0.0.1:7102,n3=127.0.0.1:7103.
 import { hash, randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -16,7 +16,7 @@ const files = new Map([
   ['/', { type: 'text/html', body: readFileSync('page.html') }],
   ['/page.js', { type: 'text/javascript', body: readFileSync('dist/page.js') }]
 ])
-const { ID: id = 'n1', CLUSTER: cluster = 'n1=127.0.0.1:7101', PORT: port = '3000' } = process.env
+const { ID: id = 'n1', CLUSTER: cluster, PORT: port = '3000' } = process.env
 const node = await startNode({ id, cluster, dataDir: `data/${id}`, machine })
 const client = machineClient<typeof machine>(node)
 await node.ready()

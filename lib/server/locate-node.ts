@@ -7,6 +7,7 @@
 // the id names the default data directory and must match the certificate, and the address is the one to listen at.
 // `stretto recover`, `stretto snapshot restore` and a reload need the same result, and begin no life cycle.
 import { resolve } from 'node:path'
+import { usageError } from '../base/errors/usage-error.ts'
 import type { FoundMember } from '../cluster/dns/dns-members.ts'
 import { findOwnRecord, membersHere, type OwnRecordSources } from '../cluster/dns/own-record.ts'
 import { parseCluster } from '../options/cluster-options.ts'
@@ -27,6 +28,8 @@ interface NodeSources extends OptionSources, OwnRecordSources {
   readonly foundClusters?: Map<string, FoundMember>
   /** Absent: the node waits without a log and without answering health checks. */
   readonly waitingLog?: OpenWaitingLog
+  /** The option `cluster` must have a value. By default it must if its variable is set, even to an empty string. */
+  readonly isClusterNamed?: boolean
 }
 
 /**
@@ -37,7 +40,12 @@ export async function locateNode(sources: NodeSources): Promise<ServerOptions> {
   const given = await readGivenOptions(sources)
   const { dnsCluster } = given
   const own = dnsCluster === null ? { id: idInList(given) } : await findInDns(given, dnsCluster, sources)
-  return serverOptionsOf(given, own)
+  const options = await serverOptionsOf(given, own)
+  const { isClusterNamed = sources.env['STRETTO_CLUSTER'] !== undefined } = sources
+  const { id, advertise, join, dataDir } = options
+  if (isClusterNamed && !given.values.has('cluster') && join.length === 0 && memberIn(dataDir) === null)
+    throw usageError`--cluster has no value, so each instance would found a cluster of its own: list all nodes, or write '${id}=${advertise}' if this is the only one`
+  return options
 }
 
 /** Undefined if nothing determines the id. */

@@ -1,15 +1,15 @@
-// A node does not start without the backup, the key or the token that its program or its environment names.
+// A node does not start without the cluster, the backup, the key or the token that its program or its environment names.
 import { type Test, t } from 'tap'
 import { jsonMachine, type StoreOptions, startNode, startStore } from '../../lib/embedded/embed.ts'
 import { readEmbeddedOptions } from '../../lib/embedded/read-options.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 import { collectWarnings } from '../helpers/adapters/warnings.ts'
 
 const backupTo = 'file:///mnt/backup'
 const backupKey = 'ab'.repeat(32)
 
 function setVariable(t: Test, name: string, value: string): void {
-  process.env[name] = value
-  t.teardown(() => void delete process.env[name])
+  t.intercept(process, 'env', { value: { ...process.env, [name]: value } })
 }
 
 const read = (t: Test, options: Partial<StoreOptions>) =>
@@ -52,4 +52,25 @@ t.test('an adminToken that is undefined does not make every client an administra
   await t.rejects(startNode({ ...options, token: 'of-the-clients' }), { message: /^`adminToken` is undefined/ })
   const node = await startNode({ ...options, token: undefined })
   await t.resolves(node.stop(), 'a node for development has neither')
+})
+
+t.test('in production, an undefined cluster founds no cluster of one', async t => {
+  const options = { id: 'n1', listen: '127.0.0.1:0', dataDir: t.testdir({}), ballast: '0' }
+  const unset = { ...options, cluster: undefined }
+  await t.resolves(read(t, unset), 'in development it does')
+  setVariable(t, 'NODE_ENV', 'production')
+  await t.rejects(startStore(unset), { message: /^`cluster` has no value, so each instance would found a cluster/ })
+  const refusal = await read(t, { cluster: undefined }).catch((error: Error) => error.message)
+  const [, remedy] = /write '(.+)'/.exec(refusal as string)!
+  for (const other of [{ cluster: remedy }, { join: undefined }, { ...unset, join: ['127.0.0.1:7002'] }])
+    await t.resolves(read(t, other))
+  await (await startStore({ ...options, thread: false })).stop()
+  await t.resolves(read(t, unset), 'a node with data has its members')
+})
+
+t.test('an empty STRETTO_CLUSTER founds no cluster of one', async t => {
+  const sources = { flags: {}, env: { STRETTO_CLUSTER: '' }, directory: t.testdir({}) }
+  await t.rejects(locateNode(sources), { message: /^--cluster has no value, .* write 'n1=127\.0\.0\.1:7001'/ })
+  for (const flags of [{ cluster: 'n1=127.0.0.1:7001' }, { id: 'n2', join: '127.0.0.1:7002' }])
+    await t.resolves(locateNode({ ...sources, flags }))
 })

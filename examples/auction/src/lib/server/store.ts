@@ -13,7 +13,7 @@ await running.store?.stop()
 
 // `vite build` evaluates it too. It gets a client that is never called, and so never connects.
 const id = env.ID ?? 'n1'
-const options = { id, cluster: env.CLUSTER ?? 'n1=127.0.0.1:7001', dataDir: `stretto-data/${id}` }
+const options = { id, cluster: env.CLUSTER, dataDir: `stretto-data/${id}` }
 export const store = building ? undefined : await startStore(options)
 export const db = store?.db ?? connect(['127.0.0.1:7001'])
 running.store = store
