@@ -10,7 +10,7 @@ function suspensionsAfter(steps: readonly Step[], isQuery = false): number[] {
   const breaker = new CircuitBreaker(isQuery, () => {})
   for (const step of steps) {
     if ('deposedAt' in step) breaker.onLeadershipLost(step.deposedAt)
-    else breaker.onRun(inputs[step[0]], step[1], step[2])
+    else breaker.onSlowRun(inputs[step[0]], step[1], step[2])
   }
   return Object.values(inputs).map(input => Math.max(0, breaker.suspendedUntil(input)))
 }
@@ -20,8 +20,7 @@ function deposing(input: keyof typeof inputs, at: number, durationMs = 1_000): S
 }
 
 t.test('only a slow run shortly before the loss is to blame, and only once', async t => {
-  t.strictSame(suspensionsAfter(deposing('one', 0, 499)), [0, 0])
-  t.strictSame(suspensionsAfter([['one', 9_000, 500], ['one', 9_001, 1], { deposedAt: 11_000 }]), [16_000, 0])
+  t.strictSame(suspensionsAfter([['one', 9_000, 500], { deposedAt: 11_000 }]), [16_000, 0])
   t.strictSame(suspensionsAfter([['one', 9_000, 500], { deposedAt: 11_001 }]), [0, 0])
   t.strictSame(suspensionsAfter([...deposing('one', 0), { deposedAt: 1 }]), [10_000, 0])
 })
@@ -36,10 +35,9 @@ t.test('a suspension doubles up to ten minutes, extends to all inputs, and is fo
   t.strictSame(suspensionsAfter(deposing('one', 0, 100_000)), [600_000, 0])
 })
 
-t.test('a query is suspended by a second slow run, unless the same call has been quick since the first', async t => {
+t.test('a query is suspended by its second deposition within ten minutes, but by no further slow runs', async t => {
   const after = (...steps: Step[]): number[] => suspensionsAfter([...deposing('one', 1_000), ...steps], true)
-  t.strictSame(after(), [0, 0])
-  t.strictSame(after(['other', 2_000, 1], ['one', 600_999, 1_000]), [610_999, 0])
-  t.strictSame(after(['one', 2_000, 1], ['one', 5_000, 1_000]), [0, 0])
-  t.strictSame(after(['one', 601_000, 1_000]), [0, 0])
+  t.strictSame(after(['one', 5_000, 1_000], ['other', 9_000, 1_000]), [0, 0])
+  t.strictSame(after(...deposing('one', 600_999)), [610_999, 0])
+  t.strictSame(after(...deposing('one', 601_000)), [0, 0])
 })

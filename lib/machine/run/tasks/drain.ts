@@ -10,6 +10,8 @@ import type { EffectRunner } from './effect-runner.ts'
 /** Handlers get this long, and the commit of their ends a little longer. Both fit into the 5 s for HTTP requests. */
 const graceMs = 3_000
 const drainMsMax = 3_500
+/** The transfer that follows a drain has succeeded or failed within this time. */
+const transferMsMax = 3_000
 
 interface DrainParts {
   readonly env: Env
@@ -24,14 +26,21 @@ export class Drain {
   readonly #listeners: (() => void)[] = []
   readonly #timers: Cancel[] = []
   #isStopping = false
+  #begunAt = Number.NEGATIVE_INFINITY
 
   constructor(parts: DrainParts) {
     this.#parts = parts
   }
 
+  /** If the leadership ends now, that was planned. */
+  get isHandingOver(): boolean {
+    return this.#isStopping || this.#parts.env.now() - this.#begunAt < drainMsMax + transferMsMax
+  }
+
   /** Calls `done` once the running effects have ended, or their time is over. */
   begin(reason: DrainReason, done: () => void): void {
     const { env, attempts, effects } = this.#parts
+    this.#begunAt = env.now()
     const wasStopping = this.#isStopping
     this.#isStopping ||= reason === 'stop'
     this.#listeners.push(done)
