@@ -6,6 +6,7 @@ import { crc32 } from '../base/checksum/crc32.ts'
 import { StrettoError } from '../base/errors/errors.ts'
 import { nullIfAbsent } from '../base/process/absent-files.ts'
 import { type LogId, logOrigin } from '../raft/types.ts'
+import { isStateFile, stateFileFormat } from '../state/application/memory-machine-adapter.ts'
 import { applicationMarkName, memoryStateName } from '../state/application/state-file.ts'
 import { newerFormatError } from '../state/format-error.ts'
 import { hiddenPrefix } from '../state/kv/indexes/hidden-keys.ts'
@@ -288,10 +289,10 @@ function readEmbedded(name: string, bytes: Uint8Array): StateCheck {
   })
   const value = bytes.subarray(4)
   if (bytes.length < 32 || crc32(value) !== readU32(bytes, 0)) return corrupt('the saved machine is corrupt')
-  const later = newerFormatError('the saved machine is', value, 1)
+  const later = newerFormatError('the saved machine is', value, stateFileFormat.overlaps)
   if (later !== null) return { ...corrupt(later.message), newer: true }
   const sidecarBytes = readU32(value, 24)
-  if (readU16(value, 0) !== 1 || 28 + sidecarBytes > value.length)
+  if (!isStateFile(value) || 28 + sidecarBytes > value.length)
     return corrupt('the file machine does not contain a saved machine')
   const applied = { term: readU32(value, 4), index: readU64(value, 8) }
   const sidecar = decodeSidecar(value.subarray(28, 28 + sidecarBytes))
