@@ -143,3 +143,36 @@ t.test('the simulator reports a replaying node that keeps the lead', async t => 
   await scene.returnWith(follower)
   await t.rejects(scene.pass(15_000), /IL21/)
 })
+
+/** Waits for a read at this node, and returns the message of its error, or `answered`. */
+async function readAt(scene: SavingCluster, node: SimNode, isRetried: boolean): Promise<string> {
+  await scene.until(() => node.node !== null)
+  let outcome = ''
+  const terms = { consistency: 'linearizable', leastIndex: 0, timeoutMs: 50_000, until: null, isRetried } as const
+  scene.cluster.world.after(0, node.processRun, () =>
+    node.node!.read(terms, error => (outcome = error?.message ?? 'answered'))
+  )
+  await scene.until(() => outcome !== '')
+  return outcome
+}
+
+t.test('a follower that replays refuses the reads that another node can answer, also the first ones', async t => {
+  const { scene, leader } = await ReplayingCluster.start('have saved')
+  scene.slowDown(leader, 30_000)
+  leader.crash('killed')
+  await scene.pass(3_000)
+  leader.start()
+  for (const msMax of [2_500, 500]) {
+    const begun = scene.now
+    t.equal(await readAt(scene, leader, true), 'this node is still applying the log')
+    t.ok(scene.now - begun < msMax, `the refusal takes ${scene.now - begun} ms`)
+  }
+  t.equal(await readAt(scene, leader, false), 'answered', 'a caller that needs this node waits')
+})
+
+t.test('reads wait at a leader that replays, because no other node can answer', async t => {
+  const { scene, leader, follower } = await ReplayingCluster.start('have not saved')
+  for (const node of [leader, follower]) scene.slowDown(node, 10_000)
+  await scene.returnWith(follower)
+  t.equal(await readAt(scene, leader, true), 'answered')
+})

@@ -58,3 +58,54 @@ t.test('a node warns at each tenth from half of its heap on, and encodes an answ
   t.ok(steps.at(-1)!.warnings.length <= grown.warnings.length + 1, '5 MiB more pass one tenth at most')
   t.ok(length > 2 ** 24, 'its items alone would need 300 MiB')
 })
+
+const backlogProgram = `
+import { setTimeout } from 'node:timers/promises'
+import { effect } from 'stretto/machine'
+import { jsonClient, jsonMachine, startNode } from 'stretto/node'
+
+const shop = {
+  apply(count, { state }) {
+    for (let at = 0; at < count; at++) state.webhook('.'.repeat(1_000_000))
+  },
+  query() {},
+  save() {},
+  load() {}
+}
+const receiver = { calls: 0 }
+const effects = { webhook: { handler: () => receiver.up.then(() => void receiver.calls++), timeout: '5m' } }
+const warnings = []
+const log = { info() {}, warn: (_, line) => warnings.push(line), error() {} }
+const machine = jsonMachine(shop, { state: { webhook: effect() } })
+const node = await startNode({ dataDir: process.argv[1], listen: '127.0.0.1:0', ballast: '0', machine, effects, log })
+async function measure() {
+  gc()
+  await setTimeout(50)
+  const metrics = await (await fetch('http://' + node.address + '/metrics')).text()
+  const live = metrics.match(/^stretto_heap_live_bytes (.+)/m)[1] / 2 ** 20
+  return { live, warnings: warnings.splice(0).filter(line => /heap|memory/.test(line)) }
+}
+const steps = []
+for (const calls of [140, 280]) {
+  let bringUp
+  receiver.up = new Promise(resolve => (bringUp = resolve))
+  for (let part = 0; part < 14; part++) await jsonClient(node).propose(10)
+  steps.push(await measure())
+  bringUp()
+  while (receiver.calls < calls) await setTimeout(20)
+  await jsonClient(node).propose(0)
+  steps.push(await measure())
+}
+await node.stop()
+console.log(JSON.stringify(steps))`
+
+t.test('the data of waiting effects counts, and each backlog of it is announced', async t => {
+  const flags = ['--max-old-space-size=256', '--expose-gc', '--input-type=module']
+  const { stdout } = await promisify(execFile)(process.execPath, [...flags, '--eval', backlogProgram, t.testdir({})])
+  const [first, drained, second] = JSON.parse(stdout) as [Step, Step, Step]
+  for (const { live, warnings } of [first, second]) {
+    t.ok(live > 133, `${live} MiB`)
+    t.match(warnings.at(-1), /^waiting effects take \d+ MiB of memory: repair their receiver/)
+  }
+  t.ok(drained.live < 100, `${drained.live} MiB`)
+})
