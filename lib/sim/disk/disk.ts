@@ -96,6 +96,10 @@ export class SimDisk {
     return this.#files.states
   }
 
+  get stateFiles(): Map<string, DirectoryImage> {
+    return this.#files.stateFiles
+  }
+
   get slots(): SlotImage {
     return this.#files.slots
   }
