@@ -65,6 +65,11 @@ export async function findNewestState(
   return state !== undefined || hint === 0 ? state : (await listStates(store, generation)).at(-1)
 }
 
+/** Right clocks of two nodes differ by less than this. */
+export const skewMsMax = 1_000
+/** A date is an upper bound. That of a full backup, for example, is taken only when the state has been flushed. */
+export const delayMsMax = 60_000
+
 export function byPosition(a: ObjectPosition, b: ObjectPosition): number {
   return a.index - b.index || a.time - b.time
 }

@@ -3,7 +3,7 @@
 // The steps back divide the objects into runs with rising dates, and several runs may pass the same time. A run does
 // not count if it only leaps over that time, by about as much as a step takes back: the clock has never shown it there.
 // The time can be restored if exactly one run is left.
-import { byPosition } from '../objects/catalog.ts'
+import { byPosition, delayMsMax, skewMsMax } from '../objects/catalog.ts'
 import type { ObjectPosition } from '../objects/object-names.ts'
 import type { GenerationContent } from './restorable-ranges.ts'
 
@@ -11,11 +11,6 @@ type Dated = Pick<ObjectPosition, 'index' | 'time'> & { readonly slackMs?: numbe
 
 /** Two neighbours in the log, the one with the earlier date first. */
 export type DateSpan = readonly [Dated, Dated]
-
-/** Right clocks of two nodes differ by less than this. */
-export const skewMsMax = 1_000
-/** A date is an upper bound. That of a full backup, for example, is taken only when the state has been flushed. */
-const delayMsMax = 60_000
 
 /**
  * Returns the largest step back, or 0 if there is none, and the places at which the clock has shown `time`.

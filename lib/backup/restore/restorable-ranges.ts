@@ -1,6 +1,6 @@
 // The spans of time that a continuous backup can restore.
 import type { Index } from '../../raft/types.ts'
-import { baseOf, followLog, listLogs, listStates } from '../objects/catalog.ts'
+import { baseOf, delayMsMax, followLog, listLogs, listStates, skewMsMax } from '../objects/catalog.ts'
 import {
   type BackupHead,
   type Generation,
@@ -59,10 +59,11 @@ export async function listGeneration(
 ): Promise<GenerationContent> {
   // The head is read before the listing. Read afterwards, it could report newer uploads, which would seem to be lost.
   const head = (await unlessCorrupt(readBackupHead(store, generation))) ?? null
-  const states = await listStates(store, generation)
+  const listed = await listStates(store, generation)
   const base = restorableBase(lineage, generation, earlier)
-  const start = base ?? states[0]
+  const start = base ?? listed[0]
   const logs = start === undefined ? [] : await listLogs(store, generation, start.index)
+  const states = listed.map(state => ({ ...state, time: dateOfContent(state, logs, generation) }))
   // The records of a new cluster have no exact dates before its first upload.
   const time = base === null ? undefined : followLog(logs, base)[0]?.time
   const starts = time === undefined ? states : [{ ...base!, time }, ...states]
@@ -80,6 +81,16 @@ export async function listGeneration(
     return { ...range, to: Math.max(range.to, ...times) }
   })
   return { generation, head, states, logs, idleUntil, ranges }
+}
+
+/**
+ * A full backup has the date of its upload, but with long saves it carries an earlier save. The log that continues it
+ * then tells its age, unless the dates of the log itself go back there, which only a wrong clock explains.
+ */
+function dateOfContent(state: StateObject, logs: readonly LogObject[], generation: Generation): number {
+  const { time } = followLog(logs, state)[0] ?? state
+  const before = logs.findLast(({ index }) => index <= state.index) ?? generation
+  return time < state.time - delayMsMax && time >= before.time - skewMsMax ? time : state.time
 }
 
 function restorableBase(lineage: Lineage, own: Generation, earlier: readonly RestorableRange[]): ObjectPosition | null {
