@@ -20,6 +20,13 @@ const directory = t.testdir({
   'unhandled.mjs': source,
   'compiled.cjs': `exports.default = require('stretto/machine').defineMachine({ state: {}, commands: {} })
     exports.effects = { fax() {} }`,
+  'seats.mjs': `import { effect } from 'stretto/machine'
+    import { jsonMachine } from 'stretto/node'
+    const seats = { sold: [], apply(to, { state }) { state.mail(to); return this.sold.push(to) }, query() { return this.sold } }
+    export default jsonMachine(seats, { state: { mail: effect() } })
+    export const effects = { mail: to => console.log('mail to', to) }`,
+  'named.mjs': `import { jsonMachine } from 'stretto/node'
+    export const seats = jsonMachine({ apply() {}, query() {} })`,
   'other.mjs': 'export default {}',
   'throws.mjs': "throw new Error('no settings')",
   'typed.mts': 'export default 1 as number',
@@ -61,6 +68,32 @@ t.test('a cluster runs the module, with its tokens, and its effects unless they 
   t.equal(await cluster.stop(), 0)
 })
 
+t.test('a cluster runs a jsonMachine, and the same module reads its backup', async t => {
+  const port = await freeBasePort(1)
+  const [module, endpoints] = [
+    ['--machine', file('seats.mjs')],
+    ['--endpoints', `127.0.0.1:${port}`]
+  ]
+  const cluster = new Running([
+    'cluster',
+    '--nodes',
+    '1',
+    '--base-port',
+    String(port),
+    '--data-dir',
+    file('seats'),
+    ...module
+  ])
+  t.teardown(() => cluster.stop())
+  await cluster.printed(/stretto call JSON.*\n.*stretto query JSON/)
+  t.match(await runCommand(['call', '"ada"', ...endpoints]), { code: 0, out: '{"result":1}' })
+  await cluster.printed(/mail to ada/)
+  t.match(await runCommand(['snapshot', 'save', file('seats.backup'), ...endpoints]), { code: 0 })
+  t.equal(await cluster.stop(), 0)
+  const query = new Running(['query', 'null', '--snapshot', file('seats.backup'), ...module])
+  t.strictSame([await query.ended(), query.out, query.err], [0, '{"result":["ada"]}\n', ''])
+})
+
 t.test('a cluster runs the ticket example', async t => {
   const port = await freeBasePort(1)
   const args = ['cluster', '--nodes', '1', '--base-port', String(port), '--data-dir', file('tickets')]
@@ -81,6 +114,7 @@ t.test('a mistake gets one line, and leaves no data', async t => {
   for (const [text = '', ...args] of [
     ['no such file', ...cluster, '--machine', file('missing.mjs')],
     ['exports no machine', ...cluster, '--machine', file('other.mjs')],
+    ["write 'export default seats'", ...start, '--machine', file('named.mjs')],
     ['no settings', ...cluster, '--machine', file('throws.mjs')],
     [ofTypeScript, ...cluster, '--machine', file('typed.mts')],
     ['requires --client-token-file', ...cluster, ...mailer, '--admin-token-file', file('admin')],
