@@ -46,10 +46,8 @@ t.test('a save that does not fit is a failed save, and leaves no part behind', a
   const { write } = fileSystem
   const restore = replaceFunction(t, 'write', (file: number, ...rest: unknown[]) => {
     if (!fileSystem.fstatSync(file).isFile()) return Reflect.apply(write, fileSystem, [file, ...rest]) as unknown
-    return setImmediate(
-      rest.at(-1) as () => void,
-      Object.assign(new Error('no space left'), { code: 'ENOSPC' }) as never
-    )
+    const done = rest.at(-1) as (error: Error) => void
+    return setImmediate(done, Object.assign(new Error('no space left'), { code: 'ENOSPC' }))
   })
   t.equal(await backUp(), 503)
   await until('the save has failed', () => lines.some(line => /cannot save its state.*no space left/.test(line)))

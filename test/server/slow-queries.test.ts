@@ -41,7 +41,7 @@ function node() {
 
 t.test('each query with a lost answer is refused and logged, but no other and no short one', async t => {
   const { ask, lines } = node()
-  t.strictSame([ask(1, 4_000), ask(2, 1_000, 250), ask(3, 999)], ['answered', 'answered', 'answered'])
+  t.strictSame([ask(1, 4_000), ask(2, 1_000, 125), ask(3, 999)], ['answered', 'answered', 'answered'])
   t.strictSame([ask(1, 0), ask(2, 0), ask(3, 0), ask(4, 0)], ['refused', 'refused', 'answered', 'answered'])
   t.equal(lines.length, 2)
   t.match(lines[0], /^a query has blocked the node for 4 ?s, .*: divide its work$/)

@@ -45,7 +45,7 @@ const kinds = {
       const release = new MachineRelease(defineMachine({ state: {}, commands: {}, queries: { report } }), undefined)
       return new DefinedMachine(new MachineHost(release, { env, warn() {} }), store, 1_048_576)
     },
-    ask: client => machineClient(client).query.report!()
+    ask: client => machineClient(client).query['report']!()
   }
 } satisfies Record<string, Kind>
 
