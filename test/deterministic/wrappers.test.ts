@@ -1,7 +1,7 @@
 // Only the mark of a `jsonMachine` says that a machine is one. Behind a wrapper, it is a machine with bytes.
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { t } from 'tap'
-import { jsonClient, jsonMachine, type MemoryMachine, startNode } from '../../lib/embedded/embed.ts'
+import { type JsonMachine, jsonClient, jsonMachine, type MemoryMachine, startNode } from '../../lib/embedded/embed.ts'
 import { timer } from '../../lib/machine/machine.ts'
 import { simulate } from '../../lib/sim/simulate.ts'
 
@@ -36,10 +36,10 @@ t.test('a wrapper without tasks takes bytes, and its data open without it', asyn
   withTimer().save()
   const { apply, query, save, load } = jsonMachine(counter())
   const wrapped = await start(dataDir, { apply, query, save, load })
-  await t.rejects(jsonClient(wrapped).propose(null), /jsonClient is only for a jsonMachine/)
+  await t.rejects(jsonClient<JsonMachine>(wrapped).propose(null), /jsonClient is only for a jsonMachine/)
   await wrapped.propose('null')
   await wrapped.stop()
   const node = await start(dataDir, jsonMachine(counter()))
   t.teardown(() => node.stop())
-  t.equal(await jsonClient(node).propose(null), 2)
+  t.equal(await jsonClient<JsonMachine>(node).propose(null), 2)
 })
