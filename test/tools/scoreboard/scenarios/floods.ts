@@ -1,14 +1,14 @@
 // Many callers, below and above the capacity, while distance, disks and the cost of commands change.
 //
 // A *quiet* client makes one cheap call at a time beside the flood. Its wait shows the length of the queues.
-import { defineMachine } from '../../../../lib/machine/machine.ts'
-import { MachineRelease } from '../../../../lib/machine/run/release.ts'
 import { achieved, duration, type Figures, incidents, labelled, type Scenario, type Scenarios } from '../scenario.ts'
 import { concurrently, Load } from '../testbed/load.ts'
 import { farMs, nearMs } from '../testbed/regions.ts'
 import { type Conditions, onStore, onTestbed, type Testbed } from '../testbed/testbed.ts'
+import { type MachineKind, startWorkingMachine, type Work } from '../testbed/working-machine.ts'
 import { fleet } from './fleet.ts'
 import { renewals } from './renewals.ts'
+import { storms } from './storms.ts'
 
 /** The conditions of a phase stay until a later one changes them. Rate and wait count in its second half. */
 interface Phase extends Conditions {
@@ -20,6 +20,8 @@ interface Phase extends Conditions {
 interface Flood {
   /** The calls are puts with values of this length. By default, they are commands of a machine. */
   readonly valueLength?: number
+  /** The kind of that machine; by default, it is a defined one. */
+  readonly kind?: MachineKind
   /** The place of each flooding client, as `Testbed.connect` takes it. */
   readonly clients: string
   readonly callers: number
@@ -27,14 +29,13 @@ interface Flood {
   readonly phases: Readonly<Record<string, Phase>>
 }
 
-type Send = (ruleMs: number, timeout?: number) => Promise<unknown>
-
 const [near, far] = [{ roundTripMs: nearMs }, { roundTripMs: farMs }]
 const turningCostly = { cheap: { syncMs: 80, ms: 2_500 }, costly: { ruleMs: 20, ms: 5_000 } }
 
 export const floods: Scenarios = {
   ...renewals,
   ...fleet,
+  ...storms,
   'cheap-puts-far': flood({ valueLength: 1, clients: 'BBBB', callers: 1_000, phases: { far: { ...far, ms: 6_000 } } }),
   'cheap-puts-slow-disk': flood({
     valueLength: 1,
@@ -83,10 +84,33 @@ export const floods: Scenarios = {
     timeout: 1_000,
     phases: { costly: { ruleMs: 20, ms: 6_000 } }
   }),
+  'deterministic-cheap-far': flood({
+    kind: 'deterministic',
+    clients: 'B',
+    callers: 1_000,
+    phases: { far: { ...far, ms: 6_000 } }
+  }),
+  'deterministic-distance-rises': risingDistance('AAA', farMs, 'deterministic'),
+  'deterministic-distance-rises-to-80-ms': risingDistance('A', 80, 'deterministic'),
+  'deterministic-distance-rises-for-1-client': risingDistance('A', farMs, 'deterministic'),
+  'deterministic-costly-from-1-client': flood({
+    kind: 'deterministic',
+    clients: 'A',
+    callers: 120,
+    timeout: 30_000,
+    phases: turningCostly
+  }),
+  'deterministic-overload-by-160-callers': flood({
+    kind: 'deterministic',
+    clients: 'A'.repeat(40),
+    callers: 160,
+    timeout: 1_000,
+    phases: { costly: { ruleMs: 20, ms: 6_000 } }
+  }),
 
   // Cheap commands have earned the client a large window. Then it offers three times what a rule of 10 ms allows.
   'threefold-arrivals': onTestbed({}, async testbed => {
-    const send = await (await startMachine(testbed))('A')
+    const send = await (await startMachine(testbed, 'defined'))('A')
     await concurrently(2_000, () => send(0))
     const load = await new Load(testbed).arrivals(300, 6_000, () => send(10, 1_000))
     return {
@@ -107,15 +131,15 @@ export const floods: Scenarios = {
   })
 }
 
-function risingDistance(clients: string, roundTripMs: number): Scenario {
+function risingDistance(clients: string, roundTripMs: number, kind: MachineKind = 'defined'): Scenario {
   const phases = { near: { ruleMs: 2, ms: 3_000 }, far: { roundTripMs, ms: 6_000 }, later: { ms: 2_000 } }
-  return flood({ clients, callers: 750, phases })
+  return flood({ kind, clients, callers: 750, phases })
 }
 
 function flood(settings: Flood): Scenario {
-  const { valueLength, clients, callers, timeout, phases } = settings
+  const { valueLength, kind = 'defined', clients, callers, timeout, phases } = settings
   return onTestbed({}, async testbed => {
-    const connect = await (valueLength === undefined ? startMachine(testbed) : startStore(testbed, valueLength))
+    const connect = await (valueLength === undefined ? startMachine(testbed, kind) : startStore(testbed, valueLength))
     const senders = await Promise.all(Array.from(`${clients}A`, connect))
     await Promise.all(senders.map(send => send(0)))
     const { term } = testbed
@@ -154,16 +178,12 @@ function idealRate({ clients, callers, valueLength = 0 }: Flood, phase: Phase): 
   return 1_000 / Math.max(latencyMs(clients[0]!, phase) / callers, ruleMs + writeMs, valueLength / bytesPerMs)
 }
 
-async function startMachine(testbed: Testbed): Promise<(place: string) => Promise<Send>> {
-  const machine = defineMachine({ state: {}, commands: { work: (_context, ms: number) => testbed.cpu.spend(ms) } })
-  await testbed.start(new MachineRelease(machine))
-  return async place => {
-    const { call } = await testbed.connectMachine<typeof machine>(place)
-    return (ruleMs, timeout) => call.work(ruleMs, { timeout })
-  }
+async function startMachine(testbed: Testbed, kind: MachineKind): Promise<(place: string) => Promise<Work>> {
+  const connect = await startWorkingMachine(testbed, kind)
+  return async place => (await connect(place)).command
 }
 
-async function startStore(testbed: Testbed, valueLength: number): Promise<(place: string) => Promise<Send>> {
+async function startStore(testbed: Testbed, valueLength: number): Promise<(place: string) => Promise<Work>> {
   const value = 'x'.repeat(valueLength)
   await testbed.start()
   return async place => {

@@ -14,6 +14,8 @@ import { keyValueMachines, type MakeMachine } from '../../../../lib/sim/node/mac
 import type { SimNode } from '../../../../lib/sim/node/sim-node.ts'
 import { SimulatedCaller } from '../../../../lib/sim/workload/workload.ts'
 import type { ProcessRun } from '../../../../lib/sim/world/scheduler.ts'
+import type { MemoryMachine } from '../../../../lib/state/application/memory-machine.ts'
+import { memoryMachines } from '../../../helpers/sim/memory-machines.ts'
 import type { Figures, Scenario } from '../scenario.ts'
 import { VirtualCpu } from './cpu.ts'
 import { type NetworkConditions, Regions } from './regions.ts'
@@ -71,8 +73,8 @@ export class Testbed {
   readonly regions: Regions
   /** The choices of the scenario, which do not depend on what the production code draws. */
   readonly random: Random
-  /** The defined machine that each node runs from its next start on; null for the key-value store. */
-  release: MachineRelease | null = null
+  /** The machine that each node runs from its next start on; null for the key-value store. */
+  release: MachineRelease | (() => MemoryMachine) | null = null
   readonly #layout: Layout
   readonly #processes = new Map<object, ProcessRun>()
 
@@ -103,7 +105,7 @@ export class Testbed {
   }
 
   /** Waits for the first leader, and then moves the nodes into their regions. */
-  async start(release: MachineRelease | null = null): Promise<this> {
+  async start(release: Testbed['release'] = null): Promise<this> {
     const { cluster } = this
     this.release = release
     for (const node of cluster.nodes) {
@@ -154,7 +156,11 @@ export class Testbed {
   }
 
   async connectMachine<Machine extends MachineDefinition>(place = 'A'): Promise<DefinedClient<Machine>> {
-    return machineClient(await this.#connect(place, ({ parts }, endpoints) => new MachineClient(parts, endpoints, {})))
+    return machineClient(await this.connectChannel(place))
+  }
+
+  connectChannel(place: string): Promise<MachineClient> {
+    return this.#connect(place, ({ parts }, endpoints) => new MachineClient(parts, endpoints, {}))
   }
 
   /** The first index of a cluster activates a machine version. This keeps that cost out of what a scenario measures. */
@@ -225,6 +231,7 @@ export class Testbed {
 
   readonly #makeMachine: MakeMachine = parts => {
     if (this.release === null) return keyValueMachines(parts)
+    if (typeof this.release === 'function') return memoryMachines(this.release)(parts)
     const host = new MachineHost(this.release, { env: parts.env, warn: skip })
     const machine = new DefinedMachine(host, parts.store, memtableBytesMax)
     return { machine, revision: () => machine.revision }
