@@ -10,12 +10,15 @@ function eventLoop() {
   const turns: (() => void)[] = []
   const calls: string[] = []
   const clock = { now: 0 }
-  const env = new FollowUps(() => clock.now).scheduling(turn => void turns.push(turn))
+  const followUps = new FollowUps(() => clock.now)
+  const nextPass = (turn: () => void): void => void turns.push(turn)
+  const env = followUps.scheduling(nextPass)
+  const accept = (): void => followUps.onAccepted(nextPass)
   const pass = (): string => {
     for (const turn of turns.splice(0)) turn()
     return calls.splice(0).join(' ')
   }
-  return { env, clock, pass, log: (name: string) => (): void => void calls.push(name) }
+  return { env, clock, turns, accept, pass, log: (name: string) => (): void => void calls.push(name) }
 }
 
 t.test('follow-ups run in order after their turn, before other turns', async t => {
@@ -51,6 +54,37 @@ t.test('a backlog yields after 4 ms', async t => {
   }
   env.soon(step)
   t.same([pass(), pass(), pass()], ['0 1 2 3', '4 5 6 7', '8 9'])
+})
+
+t.test('turns wait while connections arrive, and then run in order, each in a callback of its own', async t => {
+  const { env, turns, accept, pass, log } = eventLoop()
+  env.defer(log('first'))
+  for (let count = 0; count < 3; count++) {
+    accept()
+    t.equal(pass(), '')
+  }
+  env.defer(log('second'))
+  t.equal(pass(), 'first', 'the callback of the second turn runs the older one')
+  env.defer(log('third'))
+  t.equal(turns.length, 2)
+  t.same([pass(), pass()], ['second third', ''])
+})
+
+t.test('an endless stream of connections holds turns for 50 ms at most, and for half of the time', async t => {
+  const { env, clock, accept, pass } = eventLoop()
+  const ranAt: number[] = []
+  const work = (): void => {
+    ranAt.push(clock.now)
+    clock.now += 10
+    env.defer(work)
+  }
+  env.defer(work)
+  for (; clock.now < 1_000; clock.now++) {
+    accept()
+    pass()
+  }
+  t.ok(ranAt[0]! >= 50 && ranAt[0]! <= 52, `the first turn runs at ${ranAt[0]} ms`)
+  t.ok(ranAt.length >= 40 && ranAt.length <= 55, `${ranAt.length} turns of 10 ms run in a second`)
 })
 
 t.test('an exception cancels no other step', async t => {
