@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import type { Env } from '../base/env.ts'
 import type { Client } from '../client/client.ts'
 import type { Entry } from '../client/results.ts'
+import type { RangeAdmission } from './store/range-admission.ts'
 import { type Event, type Header, header, type KeyValue } from './wire/messages.ts'
 
 /** The version of etcd whose behaviour clients can rely on: they choose their features by it. */
@@ -50,6 +51,8 @@ export interface KeyBounds {
 /** The node as one caller may use it. */
 export interface NodeView {
   readonly env: Env
+  /** All callers share it. */
+  readonly ranges: RangeAdmission
   /** A client of the cluster, with the permissions of the caller. */
   readonly db: () => Client<Uint8Array>
   /** For requests about members, which the leader serves. `timeout`: milliseconds for what this takes. */

@@ -8,6 +8,7 @@ import type { EtcdMethods } from '../../etcd/endpoint.ts'
 import { grpcCode, toEtcdError } from '../../etcd/errors.ts'
 import type { NodeFacts } from '../../etcd/node-view.ts'
 import { kvService } from '../../etcd/services/kv-service.ts'
+import { RangeAdmission } from '../../etcd/store/range-admission.ts'
 import { grpcPrefixBytes } from '../../etcd/wire/grpc-frames.ts'
 import * as messages from '../../etcd/wire/messages.ts'
 import type { ProtobufMessage } from '../../etcd/wire/protobuf.ts'
@@ -58,7 +59,13 @@ class EtcdStore implements RegisterStore {
       return { clusterId: '', id: '', term: 0, revision: 0, machineVersion: Math.min(...versions) } as NodeFacts
     }
     const unused = (): Promise<never> => Promise.reject(new Error('the calls of the workload do not need this'))
-    const node = { env, db: () => this.#db, cluster: async () => this.#db.cluster, status }
+    const node = {
+      env,
+      ranges: new RangeAdmission(env),
+      db: () => this.#db,
+      cluster: async () => this.#db.cluster,
+      status
+    }
     this.#service = kvService({ ...node, catchUp: unused, compactedEvents: unused, backup: unused })
   }
 
