@@ -363,3 +363,16 @@ t.test('a welcome and a pong carry the wall time only if the node has one', asyn
     t.strictSame(client.readWallTime(client.writePong(2 ** 32 - 1, wallTime)), { wallTime, ping: 2 ** 32 - 1 })
   }
 })
+
+t.test('an answer marks costly commands, except for a client of 0.16.0', async t => {
+  const replies = [client.clientProtocol.min, client.clientProtocol.max].map(protocol => {
+    const frame = client.writeWriteReply({ number: 1, term: 1, index: 1, revision: 2, each: null })
+    client.markCostly(frame, protocol)
+    const { each, isCostly } = client.readWriteReply(frame)
+    return [frame[5], each, isCostly]
+  })
+  t.strictSame(replies, [
+    [0, null, undefined],
+    [2, null, true]
+  ])
+})

@@ -457,3 +457,35 @@ t.test('after the distance has grown, calls gather only if they exceed the windo
   flow.queued(1_000 * cost)
   t.ok(flow.gathers(3_201))
 })
+
+/** Has an answer for 32 calls after 800 ms, of which the path takes none, and a further call in its queue. */
+function busyFlow(waitMsMax: number): FlowControl {
+  const flow = new FlowControl('calls', true, { waitMsMax: () => waitMsMax, onRefused() {} })
+  for (const [count, sentAt, answeredAt] of [
+    [1, 0, 0],
+    [32, 0, 800]
+  ] as const) {
+    const calls = { cost: count * cost, sentAt, costInFlight: 0 }
+    flow.queued(calls.cost)
+    flow.sent(calls, sentAt)
+    flow.answered(calls, answeredAt, 1)
+    flow.ended(calls.cost)
+  }
+  flow.queued(cost)
+  return flow
+}
+
+t.test('a limit on the wait refuses older calls, and shrinks the window to what is answered within it', async t => {
+  const refusals = [599, 600].map(calledAt => busyFlow(200).refuseQueued(5_000, calledAt, 800)?.code)
+  t.strictSame(refusals, ['OVERLOADED', undefined])
+  t.strictSame([busyFlow(200).available / cost, busyFlow(Infinity).available / cost], [8, 32])
+})
+
+t.test('costly calls travel a quarter of the window at a time, without waiting for each other', async t => {
+  const flow = busyFlow(Infinity)
+  flow.queued(100 * cost)
+  flow.sent({ cost: 8 * cost, sentAt: 800, costInFlight: 0 }, 800)
+  t.strictSame([flow.gathers(800), flow.batchCostMax / cost], [true, 24])
+  flow.isCostly = true
+  t.strictSame([flow.gathers(800), flow.batchCostMax / cost], [false, 8])
+})

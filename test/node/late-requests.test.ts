@@ -1,6 +1,6 @@
 // A leader cancels commands before their deadline only under a lasting overload, or to answer a long request in time.
 import { t } from 'tap'
-import { LateCommands } from '../../lib/node/requests/late-commands.ts'
+import { LateRequests } from '../../lib/node/requests/late-requests.ts'
 import type { WriteDone } from '../../lib/node/write-result.ts'
 
 const timeoutMs = 1_000
@@ -9,7 +9,7 @@ const single = { timeoutMs, executedCommands: 0, remainingCommands: 1 }
 /** A leader with a queue of single commands, which commit in no time. */
 class Leader {
   now = 0
-  readonly late = new LateCommands({ now: () => this.now })
+  readonly late = new LateRequests({ now: () => this.now })
   readonly #queue: { readonly deadline: number; readonly done: WriteDone }[] = []
 
   /** A request arrives every `everyMs`. Returns how the requests have ended. */
@@ -25,8 +25,7 @@ class Leader {
     for (const end = this.now + ms; this.now < end; ) {
       while (this.#queue.length === 0) pass(1)
       const { deadline, done } = this.#queue.shift()!
-      if (this.late.isLate({ ...single, deadline }, this.now)) {
-        this.late.onCancelled(this.now)
+      if (this.late.cancels({ ...single, deadline }, this.now)) {
         ends[this.now < deadline ? 'shed' : 'expired']++
       } else {
         pass(ruleMs)
@@ -45,7 +44,7 @@ for (const ruleMs of [10, 300]) {
     leader.run(3_000, 4, ruleMs)
     t.match(leader.run(6_000, 4, ruleMs), { served: 6_000 / ruleMs, wasted: 0, expired: 0 })
     leader.run(3_000, 4, 1)
-    t.notOk(leader.late.isLate({ ...single, deadline: leader.now + 5 }, leader.now), 'the overload ends')
+    t.notOk(leader.late.cancels({ ...single, deadline: leader.now + 5 }, leader.now), 'the overload ends')
   })
 }
 
@@ -67,7 +66,7 @@ t.test('a long request is cut short only near its deadline, and if it cannot end
   late.onExecuted(2, 20)
   late.onCommitted(150)
   const isLate = (deadline: number, executedCommands: number, remainingCommands: number): boolean =>
-    late.isLate({ timeoutMs, deadline, executedCommands, remainingCommands }, 0)
+    late.cancels({ timeoutMs, deadline, executedCommands, remainingCommands }, 0)
   t.strictSame(
     [isLate(250, 70, 99), isLate(270, 70, 99), isLate(250, 70, 9), isLate(250, 1, 99)],
     [true, false, false, false]

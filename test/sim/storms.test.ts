@@ -1,0 +1,36 @@
+// A machine of either kind ends a retry storm, and loses no call of a burst that fits into its timeout.
+import { t } from 'tap'
+import { freshSeeds } from '../helpers/seeds.ts'
+import { storms } from '../tools/scoreboard/scenarios/storms.ts'
+import { concurrently } from '../tools/scoreboard/testbed/load.ts'
+import { onTestbed } from '../tools/scoreboard/testbed/testbed.ts'
+import { startWorkingMachine } from '../tools/scoreboard/testbed/working-machine.ts'
+
+const [seed] = freshSeeds(1) as [number]
+
+for (const [name, scenario] of Object.entries(storms).filter(([each]) => each.endsWith('-60')))
+  t.test(name, async t => {
+    const { value, ideal } = Object.values(await scenario(seed))[0]!
+    t.ok(value >= (name.includes('pause') ? 0.9 : 0.8) * ideal!, `${value} of ${ideal} calls a second succeed`)
+  })
+
+for (const kind of ['defined', 'deterministic'] as const)
+  for (const route of ['command', 'query'] as const)
+    for (const [count, timeoutMs] of [
+      [36, 1_000],
+      [45, 180_000]
+    ] as const)
+      t.test(`${kind}: ${count} times a ${route} fit into ${timeoutMs} ms`, async t => {
+        const workMs = timeoutMs === 1_000 ? 25 : 1_500
+        await onTestbed({ nodes: 'A' }, async testbed => {
+          const connect = await startWorkingMachine(testbed, kind)
+          const sends = await concurrently(count, async () => (await connect('A'))[route])
+          for (let warmUps = 0; warmUps < 5; warmUps++) await sends[0]!(workMs)
+          const outcomes = await Promise.allSettled(sends.map(send => send(workMs, timeoutMs)))
+          t.strictSame(
+            outcomes.filter(({ status }) => status === 'rejected'),
+            []
+          )
+          return {}
+        })(seed)
+      })
