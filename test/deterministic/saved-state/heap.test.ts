@@ -12,15 +12,14 @@ const shapes = {
   'a long array of fractions': 'new Array(4_500_000).fill(0.5)',
   'an object with many keys': 'list(700_000).reduce((all, _, id) => ((all[id] = { id, seats: 2 }), all), {})',
   'objects with many fields': `list(160_000, id => ({ ${Array.from({ length: 24 }, (_, at) => `f${at}: id`).join()} }))`,
-  'many shared strings': "(texts => list(8, () => texts.slice()))(list(180_000, id => [id, 'x'.repeat(100)].join()))",
-  'a shared BigInt': 'list(600_000, () => ({ a: big, b: big, c: big }))'
+  'many shared strings and BigInts': `(values => list(5, () => values.slice()))(
+    list(200_000, id => (id % 2 ? [id, 'x'.repeat(110)].join() : 2n ** 900n + BigInt(id))))`
 }
 
 const programOf = (shape: string): string => `
   import { packState } from './lib/deterministic/saved-state/pack-state.ts'
   import { unpackState } from './lib/deterministic/saved-state/unpack-state.ts'
   const list = (length, item) => Array.from({ length }, item && ((_, at) => item(at)))
-  const big = 2n ** 64n
   const held = []
   // Nothing of a function that has returned keeps a state alive.
   const mebibytesAfter = step => (step(), gc(), process.memoryUsage().heapUsed / 2 ** 20)
@@ -28,6 +27,8 @@ const programOf = (shape: string): string => `
   const live = mebibytesAfter(() => void held.push(${shape})) - empty
   mebibytesAfter(() => void held.push(packState(held.pop())))
   const loaded = mebibytesAfter(() => void held.push(unpackState(held.pop()))) - empty
+  // The smallest objects grow, because V8 gives each loaded one room for four fields.
+  if (loaded > 1.25 * live) packState(held.pop())
   console.log(JSON.stringify({ live, loaded }))`
 
 for (const [name, shape] of Object.entries(shapes))
