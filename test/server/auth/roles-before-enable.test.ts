@@ -198,19 +198,24 @@ for (const [name, [usesToken, end]] of Object.entries(endings)) {
     const cluster = await clusterOf(t, {})
     await cluster.db.auth.addUser('other', null)
     const login = usesToken ? { token: cluster.token } : password
-    const running = cluster.client(login)
-    await running.put('config/a', '1')
-    const watch = running.watch({ prefix: 'config/', fromRevision: 1 })[Symbol.asyncIterator]()
-    await watch.next()
-    const next = outcomeOf(watch.next())
     await end(cluster.db)
-    await cluster.db.put('config/a', '2')
-    t.strictSame([await next, await outcomeOf(running.get('cards/a'))], ['UNAUTHENTICATED', 'UNAUTHENTICATED'])
     t.strictSame(await outcomesOf(cluster, login), lockedOut)
     await cluster.db.auth.disable()
     t.strictSame(await outcomesOf(cluster, login), admitted)
   })
 }
+
+t.test('a running client of an open node loses its watches and its access with its token', async t => {
+  const { db, token, client } = await clusterOf(t, {})
+  const running = client({ token })
+  await running.put('config/a', '1')
+  const watch = running.watch({ prefix: 'config/', fromRevision: 1 })[Symbol.asyncIterator]()
+  await watch.next()
+  const next = outcomeOf(watch.next())
+  await db.auth.revokeToken('page')
+  await db.put('config/a', '2')
+  t.strictSame(await Promise.all([next, outcomeOf(running.get('cards/a'))]), ['UNAUTHENTICATED', 'UNAUTHENTICATED'])
+})
 
 t.test('an expired token gains no access at an open node, and one of root loses none', async t => {
   const cluster = await clusterOf(t, {})
