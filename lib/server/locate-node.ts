@@ -43,8 +43,10 @@ export async function locateNode(sources: NodeSources): Promise<ServerOptions> {
   const options = await serverOptionsOf(given, own)
   const { isClusterNamed = sources.env['STRETTO_CLUSTER'] !== undefined } = sources
   const { id, advertise, join, dataDir } = options
-  if (isClusterNamed && !given.values.has('cluster') && join.length === 0 && memberIn(dataDir) === null)
-    throw usageError`--cluster has no value, so each instance would found a cluster of its own: list all nodes, or write '${id}=${advertise}' if this is the only one`
+  if (isClusterNamed && !given.values.has('cluster') && join.length === 0 && memberIn(dataDir) === null) {
+    const remedy = `list all nodes, or write '${id}=${advertise}' if this is the only one`
+    throw usageError`--cluster has no value, so each instance would found a cluster of its own: ${remedy}`
+  }
   return options
 }
 
