@@ -1,7 +1,11 @@
 // Describes an index for operators, in the same words on the command line and in the console.
 import type { IndexDeclarers, ListedTableIndex } from './administration.ts'
 
-export function indexStateText({ state, done, awaitsSpace }: ListedTableIndex): string {
+export function indexStateText({ state, done, awaitsSpace, inMemory }: ListedTableIndex): string {
+  if (inMemory !== undefined) {
+    const row = inMemory.failedRow === null ? '' : ` at the row ${inMemory.failedRow}`
+    return `${state} on ${inMemory.node}${row}: ${state === 'failed' ? 'see its log' : `${done} entries`}`
+  }
   if (state === 'building') return `building: ${done} rows so far${awaitsSpace ? ', waiting for disk space' : ''}`
   if (state === 'clearing' || state === 'dropping') return `${state}: ${done} entries deleted`
   return state === 'ready' ? state : `${state}: no leader has begun to build it`

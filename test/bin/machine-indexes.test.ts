@@ -5,6 +5,7 @@ import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { startNode } from '../../lib/embedded/embed.ts'
 import { machineClient } from '../../lib/machine/machine.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
+import { memoryRelease } from '../helpers/machine/memory-release.ts'
 import { type Release, releaseWith } from '../helpers/sim/index-scenario.ts'
 
 const log = { debug() {}, info() {}, warn() {}, error() {} }
@@ -62,4 +63,37 @@ t.test('after a restore and a recovery, the indexes answer without a build', asy
     )
     await copy.node.stop()
   }
+})
+
+t.test('an index in memory follows a restore, and operators see its failure', async t => {
+  const { directory, address, node } = await startWithRows(t)
+  const run = (...words: string[]) => runCommand([...words, '--output', 'table', '--endpoints', address])
+  const [file, target] = [join(directory, 'backup'), join(directory, 'restored')]
+  await run('snapshot', 'save', file)
+  await node.stop()
+  await runCommand(['snapshot', 'restore', file, '--cluster', `n1=${address}`, '--id', 'n1', '--data-dir', target])
+  const { call } = await start(
+    t,
+    target,
+    address,
+    memoryRelease(({ a }) => a < 0)
+  )
+  const gauges = async () =>
+    (await (await fetch(`http://${address}/metrics`)).text()).match(/(?<=^\w+machine_index_).*/gm)
+  const post = async () => {
+    const options = { method: 'POST', headers: { 'content-type': 'application/json' }, body: 'null' }
+    return await (await fetch(`http://${address}/v1/query/count`, options)).text()
+  }
+  const series = (...values: number[]): string[] =>
+    ['entries', 'building', 'failed'].map((gauge, at) => `${gauge}{name="rows.by.keys"} ${values[at]}`)
+  t.match([await run('query', 'count'), await post()], [{ code: 0, out: /^2\n/ }, /\b2\b/])
+  t.match((await run('machine', 'indexes')).out, /rows.by.keys in memory\W+rows.by.keys\W+no\W+ready on n1: 2 entries/)
+  t.strictSame(await gauges(), series(2, 0, 0))
+  for (const verb of ['check-index', 'drop-index'])
+    t.match(await run('machine', verb, 'rows.by.keys'), { code: 2, err: /is an index in memory/ })
+
+  await call.write([[7, { a: -1, b: 0 }]])
+  t.match([await run('query', 'count'), await post()], [{ err: /rows.by.keys has failed/ }, /"index-failed"/])
+  t.match((await run('machine', 'indexes')).out, /failed on n1 at the row 7: see its log/)
+  t.strictSame(await gauges(), series(0, 0, 1))
 })

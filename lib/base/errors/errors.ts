@@ -97,6 +97,7 @@ const codesOfUnknownFate: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * - `too-many-entries`: a write would change too many index entries.
  * - `invalid-date`: a written record has another value where an index needs a date.
  * - `index-building`: the call needs an index that is still being built, for example to rule out a duplicate.
+ * - `index-failed`: the query needs an index in memory that has failed on all voters that have answered.
  * - `machine-version`: the cluster cannot yet raise its machine version for this call.
  * - `older-release`: a member runs a release that does not support this call.
  * - `invalid-input`: the input of a defined machine's command or query fails its schema, or cannot be sent.
@@ -117,6 +118,7 @@ export type ErrorReason =
   | 'too-many-entries'
   | 'invalid-date'
   | 'index-building'
+  | 'index-failed'
   | 'machine-version'
   | 'older-release'
   | 'invalid-input'

@@ -12,7 +12,7 @@ interface IndexHost {
 }
 
 export function appliedIndexes(host: IndexHost, applied: AppliedRows): MachineIndexes {
-  const read = (describe: (rows: StoredRows) => string | null, ifUnreadable: string | null): string | null => {
+  const read = <Result>(describe: (rows: StoredRows) => Result, ifUnreadable: Result): Result => {
     try {
       return applied.reading(() => describe(applied.rows), Number.POSITIVE_INFINITY)
     } catch (error) {
@@ -21,6 +21,7 @@ export function appliedIndexes(host: IndexHost, applied: AppliedRows): MachineIn
     }
   }
   return {
+    inMemory: () => read(rows => rows.inMemory!.statuses(), []),
     declared: () => host.release.indexes,
     awaited: indexes =>
       indexes.length === 0 ? null : read(rows => awaitedIn(rows, indexes), 'the indexes cannot be read'),
