@@ -103,6 +103,12 @@ for (const page of [ann, zoe]) {
 }
 console.log('both pages show each message once and as text, although the leader was killed before its answer')
 
+await submit(ann, 'join', 'attic')
+await submit(ann, 'send', 'a kill in another room')
+await submit(zoe, 'search', 'KILL')
+assert.deepEqual(await zoe.locator('#found *').allTextContents(), ['Ann: during the kill'])
+console.log('a search finds only the messages of its room')
+
 await zoe.click('#leave button')
 await shows(zoe, 'messages', 'join the room first')
 await zoe.click('#leave button')

@@ -21,6 +21,8 @@ function show<Row>(id: string, rows: Row[] | string, itemOf: (row: Row) => Parti
   element(id).replaceChildren(...items.map(item => Object.assign(document.createElement('li'), item)))
 }
 
+const messageItem = ({ author, text }: { author: string; text: string }) => ({ textContent: `${author}: ${text}` })
+
 let room: string
 let subscription: { unsubscribe(): void } | undefined
 
@@ -28,10 +30,7 @@ function enter(name: string) {
   room = name
   element('room').textContent = name
   subscription?.unsubscribe()
-  subscription = api.messages.subscribe(name, {
-    onData: rows => show('messages', rows, ({ author, text }) => ({ textContent: `${author}: ${text}` })),
-    onError
-  })
+  subscription = api.messages.subscribe(name, { onData: rows => show('messages', rows, messageItem), onError })
 }
 
 /** `crypto.randomUUID` exists only on pages of HTTPS or localhost. */
@@ -60,6 +59,7 @@ onSubmit('signUp', (key, user) => api.signUp.mutate({ key, user }))
 onSubmit('join', (key, name) => api.join.mutate({ key, room: name }).then(() => enter(name)))
 onSubmit('leave', key => api.leave.mutate({ key, room }))
 onSubmit('send', (key, text) => api.send.mutate({ key, room, text }))
+onSubmit('search', (_key, words) => api.search.query({ room, words }).then(rows => show('found', rows, messageItem)))
 api.user.subscribe(undefined, {
   onData: user => element('user').replaceChildren(user === null ? 'You are not signed in.' : `Signed in as ${user}.`),
   onError

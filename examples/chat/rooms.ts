@@ -1,7 +1,7 @@
 // Rooms and their messages. Each function checks its caller on the same state on which it acts.
 import { shared } from 'stretto/machine'
 import { userOf } from './sessions.ts'
-import type { Read, Rule } from './state.ts'
+import type { Query, Read, Rule } from './state.ts'
 
 export type Visit = { session: string; room: string }
 
@@ -37,4 +37,12 @@ const latest = shared(({ state }: Read, room: string) =>
 export function messages(context: Read, visit: Visit) {
   requireMember(context, visit)
   return latest(visit.room)
+}
+
+export function search(context: Query, { words, ...visit }: Visit & { words: string }) {
+  requireMember(context, visit)
+  const { messages } = context.state
+  const hits = messages.by.words.search(words, { combineWith: 'AND', filter: ({ room }) => room === visit.room })
+  // The index has the revision of the rows, so each hit has its message.
+  return hits.slice(0, 20).map(({ number }) => messages.get([visit.room, number])!)
 }

@@ -14,7 +14,7 @@ const trpc = initTRPC.context<DefinedClient<typeof machine> & { session: string 
 const name = z.string().regex(/^[\p{L}\p{N} _-]{1,30}$/u, 'a name has 1 to 30 letters, digits, spaces, _ or -')
 const onRefusal = (refusal: Refusal) => refusal.message
 
-const keyed = trpc.procedure.input(z.object({ key: z.string().regex(/^[\w-]{1,64}$/) })).use(async ({ next }) => {
+const procedure = trpc.procedure.use(async ({ next }) => {
   const result = await next()
   const cause = result.ok ? undefined : result.error.cause
   if (cause instanceof Refusal) throw new TRPCError({ code: 'CONFLICT', cause })
@@ -23,6 +23,7 @@ const keyed = trpc.procedure.input(z.object({ key: z.string().regex(/^[\w-]{1,64
     throw new TRPCError({ code: 'SERVICE_UNAVAILABLE', cause })
   return result
 })
+const keyed = procedure.input(z.object({ key: z.string().regex(/^[\w-]{1,64}$/) }))
 
 // A replay runs no rule, and so no check of its caller. The server therefore verifies the user, and prefixes the key.
 const inRoom = keyed.input(z.object({ room: name })).use(async ({ ctx: { query, session }, input, next }) => {
@@ -41,6 +42,9 @@ export const router = trpc.router({
   send: inRoom
     .input(z.object({ text: z.string().min(1).max(2_000, 'a message has at most 2,000 characters') }))
     .mutation(({ ctx, input: { text } }) => ctx.call.send({ ...ctx.visit, text }, ctx.once)),
+  search: procedure
+    .input(z.object({ room: name, words: z.string().max(100, 'a search has at most 100 characters') }))
+    .query(({ ctx: { query, session }, input }) => query.search({ ...input, session })),
   user: trpc.procedure.subscription(({ ctx, signal }) =>
     ctx.watch.userOf(ctx.session, { signal, onRefusal: () => null })
   ),
