@@ -2,10 +2,8 @@
 import type { IndexDeclarers, ListedTableIndex } from './administration.ts'
 
 export function indexStateText({ state, done, awaitsSpace, inMemory }: ListedTableIndex): string {
-  if (inMemory !== undefined) {
-    const row = inMemory.failedRow === null ? '' : ` at the row ${inMemory.failedRow}`
-    return `${state} on ${inMemory.node}${row}: ${state === 'failed' ? 'see its log' : `${done} entries`}`
-  }
+  if (inMemory?.failedRow) return `failed on ${inMemory.node} at the row ${inMemory.failedRow}: see its log`
+  if (inMemory) return `${state} on ${inMemory.node}: ${state === 'failed' ? 'see its log' : `${done} entries`}`
   if (state === 'building') return `building: ${done} rows so far${awaitsSpace ? ', waiting for disk space' : ''}`
   if (state === 'clearing' || state === 'dropping') return `${state}: ${done} entries deleted`
   return state === 'ready' ? state : `${state}: no leader has begun to build it`

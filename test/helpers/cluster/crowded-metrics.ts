@@ -69,7 +69,7 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
     contendedKeys: () => Array.from({ length: 10 }, (_, at) => [String(at).padEnd(128, '\xff'), 1] as const),
     quotas: () => Array.from({ length: 1_000 }, (_, at) => ({ ...usage, prefix: nameOf(at) })),
     indexes: () => indexes,
-    memoryIndexes: () => functions.map(({ name }) => ({ name, state: 'ready', entries: 1 })),
+    memoryIndexes: () => functions.map(({ name }) => ({ name, state: 'ready', entries: 1, failedRow: null })),
     functions: () => functions,
     overdueTasks: async () =>
       functions.map(({ name }) => ({ kind: 'effect', name, overdueMs: 1, waiting: 1, failing: 1 })),
