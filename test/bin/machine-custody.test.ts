@@ -18,9 +18,8 @@ t.jobs = 4
 
 const secret = 'PERSONAL'
 const quiet = { ballast: '0', log: { debug() {}, info() {}, warn() {}, error() {} } }
-const library = (path: string): string => new URL(`../../lib/${path}.ts`, import.meta.url).href
-const imports = `import { jsonMachine, Refusal } from '${library('embedded/embed')}'
-  import { defineMachine, effect, timer } from '${library('machine/machine')}'`
+const imports = `import { jsonMachine, Refusal } from 'stretto/node'
+  import { defineMachine, effect, timer } from 'stretto/machine'`
 
 /** Replaces a note, and publishes and returns the former one. A note may expire, and is then also mailed. */
 const notesWith = (members: string): string => `${imports}

@@ -26,7 +26,7 @@ const directory = t.testdir({
     export default jsonMachine(seats, { state: { mail: effect() } })
     export const effects = { mail: to => console.log('mail to', to) }`,
   'named.mjs': `import { jsonMachine } from 'stretto/node'
-    export const seats = jsonMachine({ apply() {}, query() {} })`,
+    export const seats = jsonMachine({ sold: 0, apply() { this.sold++ }, query() {} })`,
   'other.mjs': 'export default {}',
   'throws.mjs': "throw new Error('no settings')",
   'typed.mts': 'export default 1 as number',
