@@ -8,6 +8,7 @@ import { type Client, connect, op } from '../../lib/client/client.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { jsonClient, jsonMachine, startNode, startStore } from '../../lib/embedded/embed.ts'
 import { defineMachine, effect, machineClient, timer } from '../../lib/machine/machine.ts'
+import { silentLog } from '../../lib/node/run/log.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { awaited, until } from '../helpers/time/awaited.ts'
 
@@ -147,7 +148,7 @@ for (const kind of ['connect', 'startStore'] as const) {
 }
 
 t.test('the connection of a client has the context of connect, and not that of its first call', async t => {
-  const store = await startStore({ ...terms, dataDir: t.testdir({}), thread: false })
+  const store = await startStore({ ...terms, dataDir: t.testdir({}), thread: false, log: silentLog })
   const db = contexts.run('the start', () => connect(store.address, { token: 'unknown', timeout: '60s' }))
   t.teardown(() => db.close().then(() => store.stop()))
   const warning = seenBy(note => t.capture(process, 'emitWarning', note))
