@@ -86,7 +86,7 @@ const calls: Record<string, (parts: ReturnType<typeof partsOf>, own: string) => 
   },
   'leader of an election': async ({ values }, own) => {
     const election = values.election(own)
-    await using _held = await election.campaign('')
+    await election.campaign('')
     return (await election.leader())?.value
   },
   'body of a contended withLock': ({ db }) => db.withLock('shared', here),
@@ -116,16 +116,18 @@ const calls: Record<string, (parts: ReturnType<typeof partsOf>, own: string) => 
       seen.add(data).add(here())
       throw new Error('the job fails')
     }
-    await using _worker = queue.work(handler, { attempts: 2, backoff: note, onError: note, onDead: note })
+    const worker = queue.work(handler, { attempts: 2, backoff: note, onError: note, onDead: note })
     await until('the jobs are dead', async () => (await queue.counts()).dead === 2)
+    await worker.stop()
     return [...seen].join()
   },
   'handler after one that has entered a context': async ({ db }, own) => {
     const queue = createQueue(db, `entering-${own}`, 'utf8')
     const seen: string[] = []
     await Promise.all([queue.add(''), queue.add('')])
-    await using _worker = queue.work(() => (seen.push(here()), contexts.enterWith('a job')), { concurrency: 2 })
+    const worker = queue.work(() => (seen.push(here()), contexts.enterWith('a job')), { concurrency: 2 })
     await until('the jobs have run', () => seen.length === 2)
+    await worker.stop()
     return seen[1]
   }
 }
@@ -178,6 +180,7 @@ t.test('each of two nodes runs its machine, its tasks and its log in the context
         order({ state }, name: string) {
           note('command')
           state.mail(name)
+          state.mail(name)
           state.remind.after(name, 1)
         }
       },
@@ -196,6 +199,7 @@ t.test('each of two nodes runs its machine, its tasks and its log in the context
         { state }: { state: { mail(name: string): void; remind: { after(name: string, ms: number): void } } }
       ) {
         note('command')
+        state.mail(name)
         state.mail(name)
         state.remind.after(name, 1)
       },
@@ -235,7 +239,7 @@ t.test('each of two nodes runs its machine, its tasks and its log in the context
     await Promise.all(requests.map(name => contexts.run(name, request, name)))
     await until(
       'the tasks have run',
-      () => mails === requests.length && 'timer' in observed.seen && 'result' in observed.seen
+      () => mails === 2 * requests.length && 'timer' in observed.seen && 'result' in observed.seen
     )
     observed.check(start.name, ['log', 'command', 'query', 'timer', 'effect', 'result'])
   })

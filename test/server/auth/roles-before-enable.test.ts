@@ -186,7 +186,7 @@ const [lockedOut, admitted] = [
   ['allowed', true, true]
 ]
 const password = { user: 'page', password: 'a password' }
-const endings: Record<string, [usesToken: boolean, (db: Client<string>) => Promise<unknown>]> = {
+const endings: Record<string, [usesToken: boolean, (db: Client) => Promise<unknown>]> = {
   'a revoked token': [true, db => db.auth.revokeToken('page')],
   'the token of a deleted user': [true, db => db.auth.deleteUser('page')],
   'a replaced password': [false, db => db.auth.setPassword('page', 'another password')],
