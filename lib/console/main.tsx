@@ -139,4 +139,9 @@ function Page({ session, logOut }: { readonly session: ConsoleSession; readonly 
 }
 
 ignoreSecondClicks()
-render(<Console />, document.body)
+// Back can restore this page from the browser's cache after a logout on a later page, so it starts as after a reload.
+addEventListener('pagehide', () => render(null, document.body))
+addEventListener('pageshow', () => {
+  hideAddress('interruption')
+  render(<Console />, document.body)
+})

@@ -3,15 +3,13 @@
 import { formatDuration, parseDuration } from '../base/text/duration-text.ts'
 import type { GroupStats, JobGroupLimits, JobQueue, JobState } from '../queue/queue.ts'
 import { jobStates } from '../queue/store/job-listing.ts'
-import type { Act } from './elements/action.tsx'
+import { type Act, cancellation } from './elements/action.tsx'
 import { Button, LoadNotice, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 
 interface PartProps {
   readonly queue: JobQueue<Uint8Array>
-  /** Counts the changes that the user has made. */
-  readonly changes: number
   /** Null if the user may only read the queue. */
   readonly act: Act | null
 }
@@ -19,18 +17,20 @@ interface PartProps {
 const refreshMs = 30_000
 const groupsMax = 50
 
-export function QueueGroups(props: PartProps & { readonly showJobs: (group: string, state: JobState) => void }) {
-  const { queue, changes, act, showJobs } = props
-  const { data, error } = usePolling(() => queue.groups(), refreshMs, [changes])
+interface GroupsProps extends PartProps {
+  readonly showJobs: (group: string, state: JobState) => void
+  readonly empty: (group: string) => void
+}
+
+export function QueueGroups({ queue, act, showJobs, empty }: GroupsProps) {
+  const { data, error } = usePolling(() => queue.groups(), refreshMs, [])
   // A group that is paused or limited stays visible, so that this can be undone.
   const shown = data?.filter((group, at) => at < groupsMax || group.paused || limitsText(group) !== '') ?? []
-  const changeLimits = (group: GroupStats): void => {
-    const text = prompt(
-      'A concurrency, a rate, or both, such as "4 50/1s". Nothing: each job has its own.',
-      limitsText(group)
-    )
-    if (text !== null)
-      act?.(`Set the limits of ${group.name}`, async () => queue.group(group.name).setLimits(parseLimits(text)))
+  const changeLimits = async (name: string): Promise<void> => {
+    const hint = 'A concurrency, a rate, or both, such as "4 50/1s". Nothing: each job has its own.'
+    const text = prompt(hint, limitsText(await queue.group(name).stats()))
+    if (text === null) throw cancellation
+    await queue.group(name).setLimits(parseLimits(text))
   }
   return (
     <>
@@ -39,7 +39,6 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
         {shown.map(group => {
           const { name, paused } = group
           const verb = paused ? 'Resume' : 'Pause'
-          const deletion = `Delete the waiting and delayed jobs of ${name}`
           return (
             <tr key={name}>
               <td>
@@ -59,10 +58,8 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
                       act(`${verb} the group ${name}`, () => queue.group(name)[paused ? 'resume' : 'pause']())
                     }
                   />
-                  <Button text="Set limits" click={() => changeLimits(group)} />
-                  {group.waiting + group.delayed > 0 && (
-                    <Button text="Empty" click={() => act(deletion, () => queue.group(name).empty(), `${deletion}?`)} />
-                  )}
+                  <Button text="Set limits" click={() => act(`Set the limits of ${name}`, () => changeLimits(name))} />
+                  {group.waiting + group.delayed > 0 && <Button text="Empty" click={() => empty(name)} />}
                 </td>
               )}
             </tr>
@@ -77,8 +74,8 @@ export function QueueGroups(props: PartProps & { readonly showJobs: (group: stri
   )
 }
 
-export function QueueSchedules({ queue, changes, act }: PartProps) {
-  const { data, error } = usePolling(() => queue.schedules(), refreshMs, [changes])
+export function QueueSchedules({ queue, act }: PartProps) {
+  const { data, error } = usePolling(() => queue.schedules(), refreshMs, [])
   return (
     <>
       <LoadNotice data={data} error={error} />

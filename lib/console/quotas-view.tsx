@@ -1,6 +1,5 @@
 // Shows quotas with their use, and changes them.
 
-import { useState } from 'preact/hooks'
 import { formatSize, parseSize } from '../base/text/size-text.ts'
 import type { QuotaInfo } from '../client/client.ts'
 import { submitting, useAction } from './elements/action.tsx'
@@ -11,9 +10,8 @@ import { displayKey, toPath } from './keys/key-path.ts'
 import type { ViewProps } from './session/session.ts'
 
 export function QuotasView({ session: { db } }: ViewProps) {
-  const [changes, setChanges] = useState(0)
-  const { act } = useAction(() => setChanges(count => count + 1))
-  const { data, error } = usePolling(() => db.quotas.list({ timeout: '3s' }), 2_000, [db, changes])
+  const { act } = useAction()
+  const { data, error } = usePolling(() => db.quotas.list({ timeout: '3s' }), 2_000, [db])
   const save = submitting<'prefix' | 'size' | 'keys'>(({ prefix, size, keys }) =>
     act(`Set ${quotaText(prefix)}`, async () => {
       // `set` replaces both limits.

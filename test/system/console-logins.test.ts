@@ -248,9 +248,14 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     await page.shows('Created at')
     t.equal(await address(), '#/keys/at/hr/layoffs/17')
     await page.click('Log out')
-    await logIn(page, '', await db.auth.createToken('browser', { user: 'root' }))
+    const token = await db.auth.createToken('browser', { user: 'root' })
+    await logIn(page, '', token)
     await page.shows('Members')
     t.equal(await address(), '', 'a logout keeps nothing')
+    await page.click('Quotas')
+    await page.evaluate('location.reload()')
+    await logIn(page, '', token)
+    t.equal(await address(), '#/quotas')
   })
 
   await t.test('neither the form nor the next user finds an address of the last one', async t => {
@@ -292,6 +297,19 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     t.equal((await db.get('team-a/note'))?.value, 'changed')
   })
 
+  await t.test('"Try again" ends a refusal as soon as the role is back', async t => {
+    // The page would also read the roles again after a minute.
+    await page.evaluate('timeNow = setTimeout; setTimeout = (run, ms) => (ms === 60_000 ? 0 : timeNow(run, ms))')
+    await db.auth.revokeRole('ada', 'team')
+    await page.click('Locks')
+    await page.shows('This needs the permission read')
+    await db.auth.grantRole('ada', 'team')
+    await page.click('Try again')
+    await page.shows('No client holds a lock')
+    t.notMatch(await page.text(), /This needs/)
+    await page.evaluate('setTimeout = timeNow')
+  })
+
   await t.test('a refusal in the last row of jobs appears in the window, and ends with the login', async t => {
     const mails = createQueue(db.namespace('team-a/'), 'mail')
     for (let at = 10; at < 30; at++) await mails.add({}, { id: `job-${at}` })
@@ -318,6 +336,35 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     t.equal(await address(), '')
   })
 })
+
+for (const isCached of [false, true]) {
+  t.test(`Back shows nothing of the last user, ${isCached ? 'with' : 'without'} the cache`, { skip }, async t => {
+    const cluster = await RealCluster.startInProcess(t, { size: 1 })
+    await enableUsers(cluster.client())
+    await connectRoot(t, cluster.address('n1')).put('hr/layoffs', 'stored')
+    // A browser keeps no page that has received `no-store`, but a proxy may replace that header.
+    const port = await startReverseProxy(t, cluster.address('n1'), { 'cache-control': 'private' })
+    const flags = [isCached ? '--enable-features=DisconnectWebSocketOnBFCache' : '--disable-back-forward-cache']
+    const page = await OpenedPage.open(t, chromiumFile!, `http://127.0.0.1:${port}/#/keys/at/hr/layoffs`, flags)
+    await logIn(page, 'root', password)
+    await page.shows('Created at')
+    await page.evaluate("isFirstPage = true; location.href = '/?second'")
+    await logIn(page, 'root', password)
+    await page.click('Log out')
+    // The login check of the first page cannot end, because the node stops answering it.
+    await page.beforeEachLoad('WebSocket.prototype.send = () => {}')
+    await page.evaluate('history.back()')
+    await until('the first page', async () => (await page.evaluate('location.search')) === '')
+    await until('the login check', async () => /Connecting|Password|Log out/.test(await page.text()))
+    t.equal(await page.evaluate("'isFirstPage' in window"), isCached, 'the browser has restored the page, or loaded it')
+    t.equal(await page.evaluate('location.hash'), '')
+    t.notMatch(await page.text(), /layoffs|Log out/)
+    if (!isCached) return
+    await logIn(page, 'ada', password)
+    await page.shows('Members')
+    t.equal(await page.evaluate('location.hash'), '')
+  })
+}
 
 t.test('without a majority, only the right password logs in', { skip }, async t => {
   const cluster = await RealCluster.start(t, { size: 2 })
@@ -422,13 +469,13 @@ t.test('a client certificate logs in, with the permissions of its user', { skip:
 })
 
 /** Forwards requests and WebSockets as a reverse proxy does, for a client at another machine. Returns its port. */
-async function startReverseProxy(t: Test, address: string): Promise<number> {
+async function startReverseProxy(t: Test, address: string, replaced: http.OutgoingHttpHeaders = {}): Promise<number> {
   const target = { host: '127.0.0.1', port: Number(address.split(':')[1]) }
   const forwarded = ({ headers }: http.IncomingMessage) => ({ ...headers, 'x-forwarded-for': '192.0.2.7' })
   const server = http.createServer((request, response) => {
     const { method, url: path } = request
     const onward = http.request({ ...target, method, path, headers: forwarded(request), agent: false }, answer =>
-      answer.pipe(response.writeHead(answer.statusCode!, answer.headers))
+      answer.pipe(response.writeHead(answer.statusCode!, { ...answer.headers, ...replaced }))
     )
     request.pipe(onward).on('error', () => response.destroy())
   })

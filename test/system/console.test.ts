@@ -171,7 +171,11 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await page.shows('old.backup: the backup is corrupt, or was altered')
 
   await page.click('Cluster')
+  await page.click('Remove')
+  await page.shows('With the reachable nodes\t1')
   await cluster.node(id).stop()
+  await page.shows('With the reachable nodes\t0')
+  await page.click('Cancel')
   await page.shows('survives no further failure')
   await page.shows('unreachable')
   await cluster.start(id).ready()

@@ -13,7 +13,7 @@ interface MembershipDialogProps {
 }
 
 export function MembershipDialog({ session, change, close }: MembershipDialogProps) {
-  const { data: plan, error } = usePolling(() => session.db.cluster.plan(change), null, [])
+  const { data: plan, error } = usePolling(() => session.db.cluster.plan(change), 1_000, [])
   const { act } = useAction()
   const apply = (): void => {
     act(titleOf(change), () => applyChange(session, change))
@@ -45,7 +45,7 @@ export function MembershipDialog({ session, change, close }: MembershipDialogPro
       <Fault text={plan === null || plan.refused === null ? null : `Not possible now: ${plan.refused}`} />
       <div class="actions">
         <Button text="Cancel" click={close} />
-        <Button main text={titleOf(change)} disabled={plan === null || plan.refused !== null} click={apply} />
+        <Button main text={titleOf(change)} disabled={error !== null || plan?.refused !== null} click={apply} />
       </div>
     </Dialog>
   )

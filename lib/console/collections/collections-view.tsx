@@ -1,5 +1,4 @@
 // Lists the collections, and shows the records of the chosen one. Its indexes are folded away below them.
-import { useState } from 'preact/hooks'
 import { type ListedIndex, listIndexes } from '../../collection/admin/index-admin.ts'
 import { collectionText, problemTexts } from '../../collection/admin/index-text.ts'
 import { LoadNotice } from '../elements/components.tsx'
@@ -10,8 +9,7 @@ import { RecordsCard } from './records-card.tsx'
 import { addressOf, parseSelection } from './selection.ts'
 
 export function CollectionsView({ session: { db, userKeys, access }, path }: ViewProps) {
-  const [changes, setChanges] = useState(0)
-  const { data, error } = usePolling(() => listIndexes(db), 2_000, [db, changes])
+  const { data, error } = usePolling(() => listIndexes(db), 2_000, [db])
   const names = [...new Set(data?.map(collectionText))].sort()
   const requested = parseSelection('collections', path)
   const chosen = requested.collection || (names[0] ?? '')
@@ -54,7 +52,6 @@ export function CollectionsView({ session: { db, userKeys, access }, path }: Vie
             indexes={indexesOf(chosen)}
             namespace={namespace}
             mayChange={access.isAdmin || access.may('index', { prefix: chosen.split('*', 1)[0]! })}
-            changed={() => setChanges(count => count + 1)}
           />
         </details>
       )}

@@ -3,12 +3,26 @@ import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useEffect, useMemo, useState } from 'preact/hooks'
 import { errorText } from '../../base/errors/usage-error.ts'
 import { Button } from './components.tsx'
+import { visibleText } from './format.ts'
+import { reloadViews } from './polling.ts'
 
 /** Does the work after the user has confirmed `question`. `name` is an imperative, such as `Delete the job 7`. */
 export type Act = (name: string, work: () => Promise<unknown>, question?: string) => void
 
 /** Work that fails with this error was cancelled by the user, and has no outcome. */
 export const cancellation = new Error('the action was cancelled')
+
+/** Cancels the action unless the user agrees. */
+export function ask(question: string): void {
+  if (!confirm(visibleText(question))) throw cancellation
+}
+
+/** For work that no revision can guard: the question names what is there now, and must still apply after the answer. */
+export async function askAboutCurrent(readQuestion: () => Promise<string>): Promise<void> {
+  const question = await readQuestion()
+  ask(question)
+  if ((await readQuestion()) !== question) throw new Error('Nothing was done, because it has changed meanwhile.')
+}
 
 interface Outcome {
   readonly level: 'quiet' | 'good' | 'bad'
@@ -45,12 +59,13 @@ export function useAction(ended?: () => void): { act: Act; isBusy: boolean; left
   const leaving = useMemo(() => new AbortController(), [])
   useEffect(() => () => leaving.abort(cancellation), [])
   const [isBusy, setBusy] = useState(false)
-  const run = async (name: string, work: () => Promise<unknown>): Promise<void> => {
+  const run = async (name: string, work: () => Promise<unknown>, question?: string): Promise<void> => {
     const running: Outcome = { level: 'quiet', text: `${name} …` }
     const done: Outcome = { level: 'good', text: `${name}: done.` }
     change(shown => [...shown.filter(({ level }) => level === 'quiet'), running])
     setBusy(true)
     try {
+      if (question !== undefined) ask(question)
       await work()
       replace(running, done)
       setTimeout(() => replace(done), successShownMs)
@@ -59,12 +74,10 @@ export function useAction(ended?: () => void): { act: Act; isBusy: boolean; left
       else replace(running, { level: 'bad', text: `${name}: ${errorText(error)}` })
     }
     setBusy(false)
+    reloadViews()
     ended?.()
   }
-  const act: Act = (name, work, question) => {
-    if (question === undefined || confirm(question)) void run(name, work)
-  }
-  return { act, isBusy, left: leaving.signal }
+  return { act: (...terms) => void run(...terms), isBusy, left: leaving.signal }
 }
 
 /** Returns the `onSubmit` of a form, which passes on the texts of its fields. */

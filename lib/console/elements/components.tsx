@@ -1,7 +1,7 @@
 // The components from which the views are built.
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
-import type { Loaded } from './polling.ts'
+import { type Loaded, reloadViews } from './polling.ts'
 
 /** One named value in a list of facts. */
 export function Fact({ name, value }: { readonly name: string; readonly value: string }) {
@@ -83,7 +83,11 @@ export function Button({ text, click, main, disabled, pressed, expanded }: Butto
 export function Refusal({ permission, keys }: { readonly permission: string; readonly keys?: string }) {
   const scope = keys === undefined ? '' : ` for ${keys === '' ? 'some keys' : keys}`
   const next = 'Log in as another user, or ask an administrator for "stretto role grant-permission".'
-  return <p class="card warn">{`This needs the permission ${permission}${scope}. ${next}`}</p>
+  return (
+    <p class="card warn">
+      {`This needs the permission ${permission}${scope}. ${next}`} <Button text="Try again" click={reloadViews} />
+    </p>
+  )
 }
 
 interface NamespaceInputProps {

@@ -1,5 +1,5 @@
 // Hooks that load data and refresh them while the page is visible.
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { errorText } from '../../base/errors/usage-error.ts'
 
 export interface Loaded<T> {
@@ -9,6 +9,12 @@ export interface Loaded<T> {
 }
 
 const retryMs = 1_000
+const reloads = new EventTarget()
+
+/** Repeats each periodic load now. */
+export function reloadViews(): void {
+  reloads.dispatchEvent(new Event('reload'))
+}
 
 /**
  * Calls `load` now, then every `everyMs` unless that is null, and immediately when an input changes. A load that has
@@ -20,8 +26,10 @@ export function usePolling<T>(
   inputs: readonly unknown[]
 ): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T>>({ data: null, error: null })
+  const [round, setRound] = useState(0)
   useEffect(() => {
     const control = new AbortController()
+    if (everyMs !== null) reloads.addEventListener('reload', () => setRound(round + 1), { signal: control.signal })
     let timer = 0
     const show = (data: T): void => {
       if (!control.signal.aborted) setLoaded({ data, error: null })
@@ -45,6 +53,18 @@ export function usePolling<T>(
       control.abort()
       window.clearTimeout(timer)
     }
-  }, inputs)
+  }, [...inputs, round])
   return loaded
+}
+
+/** A list can have hundreds of rows, so a row loads its own data only while it is in the window. */
+export function useRowPolling<T>(load: (signal: AbortSignal) => Promise<T | void>, inputs: readonly unknown[]) {
+  const row = useRef<HTMLLIElement>(null)
+  const [isSeen, setSeen] = useState(false)
+  useEffect(() => {
+    const observer = new IntersectionObserver(changes => setSeen(changes.at(-1)!.isIntersecting))
+    observer.observe(row.current!)
+    return () => observer.disconnect()
+  }, [])
+  return { row, ...usePolling(async signal => (isSeen ? load(signal) : undefined), 2_000, [isSeen, ...inputs]) }
 }

@@ -27,6 +27,7 @@ export function EntryHistory({ session, name, present, restore }: EntryHistoryPr
   const loaded = useRef<Promise<readonly Change<Uint8Array>[]> | null>(null)
   useEffect(() => void (loaded.current = null), [present, isOpen])
   const read = async (signal: AbortSignal): Promise<readonly Change<Uint8Array>[]> => {
+    signal.addEventListener('abort', () => (loaded.current = null))
     const latest: Change<Uint8Array>[] = []
     for await (const change of session.db.history(name, { signal })) {
       latest.unshift(change)

@@ -153,7 +153,7 @@ const goneText = 'The key has expired or was deleted since you started editing i
 
 function explainConflict(error: unknown): never {
   if (!hasCode(error, 'CONDITION_FAILED')) throw error
-  throw new Error('Someone else has changed the entry. Discard your edit to see the current value.')
+  throw new Error('Someone else has changed the entry. Discard any edit to see the current value.')
 }
 
 /** When the lease of an entry ends, and the entry with it. */

@@ -1,7 +1,8 @@
 // One key in a list, with the beginning of its value.
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useRef } from 'preact/hooks'
+import { boundAfter, encodeKey } from '../../client/values/encoding.ts'
 import { formatNumber, previewOf, visibleText } from '../elements/format.ts'
-import { usePolling } from '../elements/polling.ts'
+import { useRowPolling } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { displayKey, keyLabel, type StoredKey, toPath } from './key-path.ts'
 
@@ -13,31 +14,29 @@ interface KeyRowProps {
 }
 
 /**
- * A node sends only whole values, and a list can have hundreds of 1 MiB each. So a row reads its value only when it
- * scrolls into view, and keeps only the beginning.
+ * A node sends only whole values, and a list can have hundreds of 1 MiB each. So a row reads its value only when the
+ * revision has changed, and keeps only the beginning.
  */
-export function KeyRow({ session, name, prefix }: KeyRowProps) {
-  const row = useRef<HTMLLIElement>(null)
-  const [isSeen, setSeen] = useState(false)
-  const read = async (signal: AbortSignal): Promise<{ readonly value?: string; readonly note: string } | null> => {
-    if (!isSeen) return null
-    const entry = await session.db.get(name, { consistency: 'session', signal })
-    if (entry === null) return { note: 'does not exist' }
-    return { value: visibleText(previewOf(entry.value)), note: `revision ${formatNumber(entry.modRevision)}` }
+export function KeyRow({ session: { db }, name, prefix }: KeyRowProps) {
+  const last = useRef<{ readonly value: string; readonly revision: number } | null>(null)
+  const read = async (signal: AbortSignal) => {
+    const terms = { consistency: 'session', signal } as const
+    const to = boundAfter(encodeKey(name)) ?? undefined
+    const [found] = await db.range({ from: name, to, keysOnly: true, ...terms }).toArray()
+    if (found?.modRevision !== last.current?.revision) {
+      const entry = await db.get(name, terms)
+      last.current = entry && { value: visibleText(previewOf(entry.value)), revision: entry.modRevision }
+    }
+    return last.current === null ? 'does not exist' : `revision ${formatNumber(last.current.revision)}`
   }
-  const { data: shown, error } = usePolling(read, null, [isSeen])
-  useEffect(() => {
-    const observer = new IntersectionObserver(changes => changes.some(each => each.isIntersecting) && setSeen(true))
-    observer.observe(row.current!)
-    return () => observer.disconnect()
-  }, [])
+  const { row, data: note, error } = useRowPolling(read, [])
   return (
     <li ref={row}>
       <a href={`#/keys/at/${toPath(name)}`} title={displayKey(name)}>
         {keyLabel(name, prefix)}
       </a>
-      <code>{shown?.value}</code>
-      <span class="quiet">{error ?? shown?.note ?? '…'}</span>
+      <code>{last.current?.value}</code>
+      <span class="quiet">{error ?? note ?? '…'}</span>
     </li>
   )
 }

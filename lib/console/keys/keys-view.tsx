@@ -1,7 +1,7 @@
 // Browses the keys by prefix, searches them, and shows changes as they happen.
 
 import { useState } from 'preact/hooks'
-import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
+import { listFolder } from '../../client/read/key-tree.ts'
 import { parseSelection } from '../collections/selection.ts'
 import { TableLink } from '../collections/table-link.tsx'
 import { submitting } from '../elements/action.tsx'
@@ -44,13 +44,10 @@ interface FolderProps {
 
 function Folder({ session, prefix }: FolderProps) {
   const [search, setSearch] = useState('')
-  // "More" names the key at which the list continues.
-  const [from, setFrom] = useState<StoredKey>(prefix)
-  const load = async (): Promise<TreePage> => {
-    const { items, next } = await listFolder(session.userKeys, prefix, { from, itemsMax, consistency: 'session' })
-    return { items: [...(page?.items ?? []), ...items], next }
-  }
-  const { data: page, error } = usePolling(load, null, [from])
+  const [limit, setLimit] = useState(itemsMax)
+  const load = () => listFolder(session.userKeys, prefix, { from: prefix, itemsMax: limit, consistency: 'session' })
+  // A longer list takes more requests, so it is read less often.
+  const { data: page, error } = usePolling(load, (3_000 * limit) / itemsMax, [limit])
   const create = submitting<'name'>(({ name }) => (location.hash = `#/keys/at/${toPath(prefix + name)}`))
   return (
     <>
@@ -87,7 +84,9 @@ function Folder({ session, prefix }: FolderProps) {
               )
             )}
           </ul>
-          {page.next !== null && <Button text="More" disabled={page.next === from} click={() => setFrom(page.next!)} />}
+          {page.next !== null && (
+            <Button text="More" disabled={page.items.length < limit} click={() => setLimit(limit + itemsMax)} />
+          )}
         </section>
       )}
       <LiveChanges session={session} prefix={prefix} />
@@ -98,7 +97,8 @@ function Folder({ session, prefix }: FolderProps) {
 interface SearchState {
   readonly found: readonly StoredKey[]
   readonly seen: number
-  readonly isDone: boolean
+  /** When the search has ended, since it is not repeated. */
+  readonly doneAt: string | null
 }
 
 function SearchResults({ session, prefix, text }: FolderProps & { readonly text: string }) {
@@ -110,28 +110,28 @@ function SearchResults({ session, prefix, text }: FolderProps & { readonly text:
     const add = (key: StoredKey): unknown => found.set(toPath(key), key)
     const matches = (name: string): boolean => name.toLowerCase().includes(text.toLowerCase())
     let seen = 0
-    const show = (isDone: boolean): void => showState({ found: [...found.values()], seen, isDone })
+    const show = (doneAt: string | null): void => showState({ found: [...found.values()], seen, doneAt })
     // The cluster finds the keys that begin with the text without reading the others.
     for await (const entry of session.userKeys.range({ ...terms, prefix: prefix + text, limit: foundMax }))
       add(storedKeyOf(entry))
     if (found.size < foundMax) {
-      show(false)
+      show(null)
       for await (const entry of session.userKeys.range({ ...terms, prefix })) {
         seen++
         if (matches(entry.key) || matches(keyLabel(entry.key))) add(storedKeyOf(entry))
         if (found.size === foundMax) break
-        if (seen % progressKeys === 0) show(false)
+        if (seen % progressKeys === 0) show(null)
       }
     }
-    show(true)
+    show(new Date().toLocaleTimeString())
   }
   const { data, error: fault } = usePolling(run, null, [])
-  const { found, seen, isDone } = data ?? { found: [], seen: 0, isDone: false }
+  const { found, seen, doneAt } = data ?? { found: [], seen: 0, doneAt: null }
   return (
     <section class="card">
       <Fault text={fault} />
       <p class="quiet" role="status">
-        {isDone ? '' : fault === null ? 'Searching … ' : 'The search is incomplete: '}
+        {doneAt !== null ? `At ${doneAt}: ` : fault === null ? 'Searching … ' : 'The search is incomplete: '}
         {found.length === foundMax
           ? `${foundMax} matches, perhaps more`
           : `${found.length} ${found.length === 1 ? 'match' : 'matches'} in ${formatNumber(seen)} keys`}

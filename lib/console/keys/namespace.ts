@@ -8,7 +8,3 @@ export function useNamespace(path: string, offered: readonly string[]): readonly
   useEffect(() => () => setTyped(null), [path])
   return [typed ?? (path === '' ? (offered[0] ?? '') : displayKey(fromPath(splitPath(path)[0]))), setTyped]
 }
-
-export function placeText(namespace: string): string {
-  return namespace === '' ? 'outside of namespaces' : `in ${namespace}`
-}

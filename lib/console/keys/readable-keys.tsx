@@ -19,7 +19,7 @@ export function ReadableKeys({ session, prefix }: { readonly session: ConsoleSes
     })
     return new Map((await Promise.all(lists)).flat().map(key => [toPath(key), key]))
   }
-  const { data, error } = usePolling(load, null, [access])
+  const { data, error } = usePolling(load, 3_000, [access])
   if (below.length === 0) return <Refusal permission="read" keys={prefix} />
   return (
     <>

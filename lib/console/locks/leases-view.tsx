@@ -1,14 +1,15 @@
 // The leases of applications, with their remaining time and their keys.
 
 import { useMemo, useState } from 'preact/hooks'
-import { hasCode } from '../../base/errors/errors.ts'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import type { LeaseInfo } from '../../client/client.ts'
-import { useAction } from '../elements/action.tsx'
+import { formatHolder } from '../../client/lock/holder.ts'
+import { askAboutCurrent, useAction } from '../elements/action.tsx'
 import { Button, Fault, LoadNotice, Refusal } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
-import { usePolling } from '../elements/polling.ts'
+import { usePolling, useRowPolling } from '../elements/polling.ts'
 import { displayKey, keyLabel, type StoredKey, toPath } from '../keys/key-path.ts'
+import { ignoreDenial } from '../session/access.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
 import { isInternalKey, lockOfKey } from './lock-queues.ts'
 
@@ -23,11 +24,9 @@ interface ShownLease extends LeaseInfo {
   readonly keys: readonly StoredKey[] | null
 }
 
-type KnownLeases = Map<string | number, ShownLease>
-
 export function LeasesView({ session }: ViewProps) {
   // Other permissions show other keys.
-  const known: KnownLeases = useMemo(() => new Map(), [JSON.stringify(session.access.readable)])
+  const known = useMemo(() => new Map(), [JSON.stringify(session.access.readable)])
   const load = async () => (await firstLeases(session, known).catch(ignoreDenial)) ?? ('denied' as const)
   const { data, error } = usePolling(load, 2_000, [known])
   if (data === 'denied') return <Refusal permission="admin" />
@@ -48,16 +47,11 @@ export function LeasesView({ session }: ViewProps) {
   )
 }
 
-/** An administrator may list a lease whose keys it may not read, and other users may list only some leases. */
-function ignoreDenial(error: unknown): undefined {
-  if (!hasCode(error, 'PERMISSION_DENIED')) throw error
-}
-
 /**
  * Reads the first leases, with their keys if they have few, because the keys show what a lease is for. A lease in
  * `known` with an unchanged key count is not read again, since the requests would count as traffic.
  */
-async function firstLeases({ db }: ConsoleSession, known: KnownLeases) {
+export async function firstLeases({ db }: ConsoleSession, known: Map<string | number, ShownLease>, limit = leasesMax) {
   const listed: LeaseInfo[] = []
   for await (const lease of db.leases.list()) if (listed.push(lease) > visitedMax) break
   const withKeys = async (lease: LeaseInfo): Promise<ShownLease> => {
@@ -70,68 +64,76 @@ async function firstLeases({ db }: ConsoleSession, known: KnownLeases) {
   }
   const visited: ShownLease[] = []
   const shown: ShownLease[] = []
-  for (let at = 0; at < visitedMax && shown.length <= leasesMax; at += leasesMax) {
+  for (let at = 0; at < visitedMax && shown.length <= limit; at += leasesMax) {
     const batch = await Promise.all(listed.slice(at, at + leasesMax).map(withKeys))
     visited.push(...batch)
     shown.push(...batch.filter(({ keys }) => !keys?.length || !keys.map(displayKey).every(isInternalKey)))
   }
   known.clear()
   for (const lease of visited) known.set(lease.idText ?? lease.id, lease)
-  return { leases: shown.slice(0, leasesMax), isCut: shown.length > leasesMax || listed.length > visitedMax }
+  return { leases: shown.slice(0, limit), isCut: shown.length > limit || listed.length > visitedMax }
+}
+
+function describeKey(key: StoredKey, role = '') {
+  const lock = lockOfKey(displayKey(key))
+  if (lock === null) return { key, role, label: keyLabel(key), address: `#/keys/at/${toPath(key)}` }
+  const label = `${lock.kind} ${lock.name}${lock.namespace && ` in ${lock.namespace}`}`
+  return { key, role, label, address: `#/locks/${toPath(lock.namespace)}/` }
+}
+
+/** The current keys, and for that of a lock whether the lease holds it or waits. Undefined if the lease has ended. */
+async function readKeys({ db }: ConsoleSession, { id, idText }: LeaseInfo) {
+  const withRole = async (key: StoredKey) => {
+    const lock = lockOfKey(displayKey(key))
+    if (!lock?.name) return describeKey(key)
+    const holder = (await db.namespace(lock.namespace).holders(lock.kind, lock.name)).find(each => each.leaseId === id)
+    return describeKey(key, holder === undefined ? ' (waiting)' : ` (held by ${formatHolder(holder)})`)
+  }
+  const keys = (await db.leases.ttl(idText ?? id, { keys: true }))?.keys
+  return keys && (await Promise.all(keys.map(withRole)))
 }
 
 function Lease({ session, lease }: { readonly session: ConsoleSession; readonly lease: ShownLease }) {
-  /** All keys, after somebody has asked for them. */
-  const [asked, setAsked] = useState<readonly StoredKey[] | null>(null)
-  const { act } = useAction()
   const { id, idText, ttl, remaining, keyCount } = lease
   const ref = idText ?? id
-  const keys = asked ?? lease.keys?.slice(0, keysShown) ?? []
-  const show = (): void =>
-    act(`Read the keys of lease ${ref}`, async () =>
-      setAsked((await session.db.leases.ttl(ref, { keys: true }))?.keys ?? [])
-    )
+  const [isWhole, setWhole] = useState(false)
+  const isNamed = isWhole || lease.keys !== null
+  // An administrator may list a lease whose keys it may not read.
+  const load = async () => (isNamed ? readKeys(session, lease).catch(error => ignoreDenial(error) ?? []) : null)
+  const { row, data } = useRowPolling(load, [isNamed, keyCount])
+  const named = data ?? lease.keys?.map(key => describeKey(key))
   const { access } = session
-  const named = asked ?? lease.keys
   const isHidden = named?.length === 0 && keyCount > 0
-  const mayRevoke = !isHidden && access.mayWriteSome('') && (named ?? []).every(key => access.may('write', { key }))
-  const revoke = (): void =>
-    act(
-      `Revoke lease ${ref}`,
-      () => session.db.leases.revoke(ref),
-      `Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`
-    )
+  const mayRevoke = !isHidden && access.mayWriteSome('') && (named ?? []).every(each => access.may('write', each))
+  const readQuestion = async (): Promise<string> => {
+    const names = (await readKeys(session, lease))?.map(({ label, role }) => `\n${label}${role}`)
+    if (names === undefined) throw new Error('The lease has ended.')
+    const list = names.slice(0, keysLoadedMax).join('') + (names.length > keysLoadedMax ? '\n…' : '')
+    return `Revoke lease ${ref} and delete ${countText(names.length, 'key')}?${list}`
+  }
+  const { act } = useAction()
+  const revoke = () => askAboutCurrent(readQuestion).then(() => session.db.leases.revoke(ref))
+  const toggleText = isWhole ? 'Fewer' : `All ${countText(keyCount, 'key')}`
   return (
-    <li>
+    <li ref={row}>
       <div class="names">
-        {keys.map(key => (
-          <LeasedKey key={toPath(key)} name={key} />
+        {named?.slice(0, isWhole ? undefined : keysShown).map(({ key, address, label, role }) => (
+          <span key={toPath(key)}>
+            <a href={address}>{label}</a>
+            {role}
+          </span>
         ))}
         {keyCount === 0 && <span class="quiet">no keys</span>}
         {isHidden && <span class="quiet">{countText(keyCount, 'key')} that you may not read</span>}
-        {!isHidden && keyCount > (asked === null ? keys.length : keysShown) && (
-          <Button
-            text={asked === null ? `All ${countText(keyCount, 'key')}` : 'Fewer'}
-            expanded={asked !== null}
-            click={asked === null ? show : () => setAsked(null)}
-          />
+        {!isHidden && keyCount > keysShown && (
+          <Button text={toggleText} expanded={isWhole} click={() => setWhole(!isWhole)} />
         )}
       </div>
       <span>
         ends in {formatDuration(remaining)} <span class="quiet">of {formatDuration(ttl)}</span>
       </span>
       <span class="quiet">lease {ref}</span>
-      {mayRevoke && <Button text="Revoke" click={revoke} />}
+      {mayRevoke && <Button text="Revoke" click={() => act(`Revoke lease ${ref}`, revoke)} />}
     </li>
-  )
-}
-
-function LeasedKey({ name }: { readonly name: StoredKey }) {
-  const lock = lockOfKey(displayKey(name))
-  if (lock === null) return <a href={`#/keys/at/${toPath(name)}`}>{keyLabel(name)}</a>
-  return (
-    <a href={`#/locks/${toPath(lock.namespace)}/`}>
-      {lock.kind} {lock.name}
-    </a>
   )
 }

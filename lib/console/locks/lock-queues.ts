@@ -9,6 +9,7 @@ interface Contender extends Holder {
 }
 
 interface ShownQueue {
+  readonly namespace: string
   readonly kind: LockKind
   readonly name: string
   readonly holders: readonly Contender[]
@@ -69,7 +70,7 @@ async function loadKind(db: Client<Uint8Array>, namespace: string, kind: LockKin
         const lease = shown++ < remainingMax ? await db.leases.ttl(entry.leaseId).catch(() => null) : null
         return contenderOf(entry, lease?.remaining ?? null)
       })
-      return { kind, name, holders: await Promise.all(withTime), waiting }
+      return { namespace, kind, name, holders: await Promise.all(withTime), waiting }
     })
   )
 }

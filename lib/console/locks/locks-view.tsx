@@ -1,12 +1,17 @@
 // Locks, semaphores and elections, with who holds them and who waits.
+import { useMemo } from 'preact/hooks'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatHolder } from '../../client/lock/holder.ts'
 import { Fault, LoadNotice, NamespaceInput, Refusal } from '../elements/components.tsx'
 import { formatNumber, previewOf } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
-import { placeText, useNamespace } from '../keys/namespace.ts'
+import { displayKey } from '../keys/key-path.ts'
+import { useNamespace } from '../keys/namespace.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
-import { loadQueues, queuesMax } from './lock-queues.ts'
+import { firstLeases } from './leases-view.tsx'
+import { loadQueues, lockOfKey, queuesMax } from './lock-queues.ts'
+
+const namespacesMax = 100
 
 export function LocksView({ session, path }: ViewProps) {
   const { access } = session
@@ -24,19 +29,31 @@ export function LocksView({ session, path }: ViewProps) {
   )
 }
 
+/** Without a namespace, it shows all. Each lock has a lease, so the leases lead to them without a search of all keys. */
 function Queues({ session, namespace }: { readonly session: ConsoleSession; readonly namespace: string }) {
-  const { data, error } = usePolling(() => loadQueues(session.db, namespace), 1_000, [session])
+  const known = useMemo(() => new Map(), [JSON.stringify(session.access.readable)])
+  const load = async () => {
+    const isAll = namespace === '' && session.access.may('read', { prefix: '' })
+    const listed = isAll ? await firstLeases(session, known, Infinity) : null
+    const locks = listed?.leases.flatMap(({ keys }) => keys ?? []).flatMap(key => lockOfKey(displayKey(key)) ?? [])
+    const places = [...new Set([namespace, ...(locks ?? []).map(lock => lock.namespace)])].sort()
+    const lists = await Promise.all(places.slice(0, namespacesMax).map(place => loadQueues(session.db, place)))
+    return { queues: lists.flat(), isCut: listed?.isCut === true || places.length > namespacesMax }
+  }
+  const { data, error } = usePolling(load, 2_000, [known])
   if (data === null) return <LoadNotice data={data} error={error} />
+  const { queues, isCut } = data
   return (
     <>
       <Fault text={error} />
-      {data.length === 0 && <p class="quiet">No client holds a lock or leads an election {placeText(namespace)}.</p>}
-      {data.length >= queuesMax && <p class="warn">Only the first {formatNumber(queuesMax)} of each kind are shown.</p>}
+      {isCut && <p class="warn">Some namespaces may be missing. Type one to see its locks.</p>}
+      {!isCut && queues.length === 0 && <p class="quiet">No client holds a lock or leads an election here.</p>}
+      {queues.length >= queuesMax && <p class="warn">At most {formatNumber(queuesMax)} of each kind are shown.</p>}
       <ul class="changes">
-        {data.map(({ kind, name, holders, waiting }) => (
-          <li key={`${kind} ${name}`}>
+        {queues.map(({ namespace: place, kind, name, holders, waiting }) => (
+          <li key={`${place}\0${kind}\0${name}`}>
             <strong>{name}</strong>
-            <span class="quiet">{kind}</span>
+            <span class="quiet">{place === '' ? kind : `${kind} in ${place}`}</span>
             {holders.map(holder => (
               <span class="line" key={holder.fencingToken}>
                 {kind === 'election' ? 'led by ' : 'held by '}

@@ -11,6 +11,8 @@ import { machineValueText } from './value-text.ts'
 const itemsPerPage = 20
 const columnsMax = 30
 const cellLengthMax = 60
+/** Its cells wrap, because the cause of an error often stands at its end. */
+export const errorColumn = 'Last error'
 
 export function machineAddress(terms: Readonly<Record<string, string>>): string {
   return `#/machine?${new URLSearchParams(terms).toString()}`
@@ -66,7 +68,9 @@ function Rows({ rows }: { readonly rows: readonly Row[] }) {
                 </button>
               </td>
               {columns.map(column => (
-                <td key={column}>{shorten(row.cells.get(column) ?? '', cellLengthMax)}</td>
+                <td key={column} class={column === errorColumn ? 'error' : undefined}>
+                  {shorten(row.cells.get(column) ?? '', column === errorColumn ? 1_000 : cellLengthMax)}
+                </td>
               ))}
             </tr>
           ))}

@@ -3,6 +3,7 @@
 import { checkList, rejectUnknownOptions } from '../../base/arguments.ts'
 import { type CallOptions, knownOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
+import type { Store } from '../../client/store.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { awaitPendingWrites } from '../../client/txn/pending-writes.ts'
 import { allWrites, runSeries } from '../../client/write/write-series.ts'
@@ -12,6 +13,7 @@ import { idOfPosition, isReplacementKey, jobKey, parseWaiting } from '../format/
 import { when } from '../format/steps.ts'
 import { deleteGroupTraces } from './group-traces.ts'
 import { checkJobState, type JobScope, mayBeSchedule, positionsOf, readPauseState } from './job-listing.ts'
+import { JobTable } from './job-table.ts'
 import { StagedJobs } from './staged-jobs.ts'
 
 type Position = Entry<Uint8Array>
@@ -21,7 +23,23 @@ const batchSize = 200
 /** Positions are small, so one read serves several batches. */
 const positionsPerRead = 10 * batchSize
 
-export async function retryDeadJobs(scope: JobScope, options: CallOptions): Promise<number> {
+/** The jobs of a scope at some moment; by default at the time of the call that changes them. */
+interface Backlog extends JobScope {
+  readonly moment?: { readonly revision: number; readonly now: number }
+}
+
+/** For a caller that asks its user first: the change then leaves out the jobs that arrive meanwhile. */
+export async function currentBacklog(queueKeys: Store<Uint8Array>, group: string | undefined): Promise<Backlog> {
+  const jobs = new JobTable(queueKeys)
+  return { jobs, group, moment: await currentMoment(jobs, {}) }
+}
+
+async function currentMoment(jobs: JobTable, options: CallOptions) {
+  await awaitPendingWrites(jobs.session, options)
+  return { revision: (await readPauseState(jobs, options)).revision, now: jobs.now() }
+}
+
+export async function retryDeadJobs(scope: Backlog, options: CallOptions): Promise<number> {
   rejectUnknownOptions(options, knownOptions.call)
   const dead: { readonly id: string; readonly modRevision: number }[] = []
   for await (const positions of presentPositions(scope, ['dead'], options))
@@ -43,7 +61,7 @@ export async function retryDeadJobs(scope: JobScope, options: CallOptions): Prom
 /**
  * Removes the jobs in these states. It keeps schedules, because a user who drops a backlog does not mean to end them.
  */
-export async function removeJobs(scope: JobScope, states: readonly JobState[], options: CallOptions): Promise<number> {
+export async function removeJobs(scope: Backlog, states: readonly JobState[], options: CallOptions): Promise<number> {
   checkList(states, 'states')
   for (const state of states) checkJobState(state, ['waiting', 'delayed', 'dead'])
   rejectUnknownOptions(options, knownOptions.call)
@@ -91,13 +109,11 @@ async function withoutSchedules({ jobs }: JobScope, positions: Position[], optio
 
 /** Yields the positions of the jobs that were in these states before the call, in pages. */
 async function* presentPositions(
-  scope: JobScope,
+  scope: Backlog,
   states: readonly JobState[],
   options: CallOptions
 ): AsyncGenerator<Position[]> {
-  await awaitPendingWrites(scope.jobs.session, options)
-  const { revision } = await readPauseState(scope.jobs, options)
-  const now = scope.jobs.now()
+  const { revision, now } = scope.moment ?? (await currentMoment(scope.jobs, options))
   // Positions that are written after the call began are skipped. The exception is a due job that a worker has promoted
   // meanwhile: it has a new key, but it was already waiting.
   const isPresent = ({ key, value, modRevision }: Position): boolean =>
@@ -105,6 +121,7 @@ async function* presentPositions(
   for (const state of states) {
     // The search for the dead jobs of a group reads the records of a whole page, which can be large.
     const pageSize = state === 'dead' && scope.group !== undefined ? batchSize : positionsPerRead
-    for await (const positions of positionsOf(scope, state, options, { pageSize })) yield positions.filter(isPresent)
+    const pages = positionsOf(scope, state, options, { pageSize, now: scope.moment?.now })
+    for await (const positions of pages) yield positions.filter(isPresent)
   }
 }

@@ -131,6 +131,12 @@ export class OpenedPage {
     return (result as { readonly value?: unknown }).value
   }
 
+  /** Runs a script in each page that the tab loads from now on, before the scripts of that page. */
+  async beforeEachLoad(source: string): Promise<void> {
+    await this.#send('Page.enable', {})
+    await this.#send('Page.addScriptToEvaluateOnNewDocument', { source })
+  }
+
   async text(): Promise<string> {
     return String(await this.evaluate('document.body.innerText'))
   }

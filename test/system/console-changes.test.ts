@@ -1,0 +1,181 @@
+// In a real browser, the console follows what other clients change, and destroys only what its question has named.
+import { once } from 'node:events'
+import { t } from 'tap'
+import { op } from '../../lib/client/client.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
+import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
+import { RealCluster } from '../helpers/cluster/real-cluster.ts'
+import { until } from '../helpers/time/awaited.ts'
+
+const skip = chromiumFile === null ? 'no Chromium here' : false
+
+t.test('the console beside other clients', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const db = cluster.client()
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/`, ['--window-size=1280,800'])
+  await page.shows('Members')
+  const open = (path: string): Promise<unknown> => page.evaluate(`location.hash = '#/${path}'`)
+  const question = (): Promise<string> =>
+    until('a question', async () => ((await page.evaluate('questions')) as string[])[0] ?? false)
+  const textsOf = async (selector: string): Promise<string[]> =>
+    (await page.evaluate(`[...document.querySelectorAll('${selector}')].map(each => each.textContent)`)) as string[]
+  await page.evaluate(`
+    held = null
+    sendNow = WebSocket.prototype.send
+    WebSocket.prototype.send = function (data) {
+      if (held === null) sendNow.call(this, data)
+      else held.push(sendNow.bind(this, data.slice(0)))
+    }`)
+  const release = (): Promise<unknown> => page.evaluate('held.forEach(send => send()); held = null')
+
+  /** Clicks on a button of a page that cannot have seen the change, declines, and returns the question. */
+  const askedAfter = async (change: () => Promise<unknown>, button: string): Promise<string> => {
+    await page.answer(false)
+    await page.evaluate('held = []')
+    await change()
+    await page.click(button)
+    await release()
+    return await question()
+  }
+  /** Clicks on a button, makes the change as if the question were still open, and agrees. Returns the question. */
+  const agreedAfter = async (button: string, change: () => Promise<unknown>): Promise<string> => {
+    await page.evaluate('questions = []; confirm = text => (questions.push(text), (held = []), true)')
+    await page.click(button)
+    const asked = await question()
+    await change()
+    await release()
+    return asked
+  }
+
+  await t.test('a lease is revoked only with the keys that the question has named', async t => {
+    const lease = await db.lease({ ttl: '1h' })
+    const replace = async (old: string, next: string): Promise<void> => {
+      await db
+        .txn()
+        .then(op.delete(old), op.put(next, '', { lease }))
+        .commit()
+    }
+    await db.put('svc/old', '', { lease })
+    await open('leases')
+    await page.shows('svc/old')
+    await replace('svc/old', 'svc/new')
+    await page.shows('svc/new')
+    const asked = await askedAfter(() => replace('svc/new', 'svc/newer'), 'Revoke')
+    t.equal(asked, `Revoke lease ${lease.id} and delete 1 key?\nsvc/newer`)
+    await agreedAfter('Revoke', () => replace('svc/newer', 'svc/unseen'))
+    await page.shows('Nothing was done')
+    t.equal((await db.get('svc/unseen'))?.leaseId, lease.id)
+
+    await Promise.all(Array.from({ length: 29 }, (_, at) => db.put(`svc/${10 + at}`, '', { lease })))
+    await page.click('All 30 keys')
+    await page.shows('svc/unseen')
+    await replace('svc/unseen', 'svc/last')
+    await page.shows('svc/last')
+    t.match(await agreedAfter('Revoke', async () => {}), /delete 30 keys\?(\nsvc\/\d+){20}\n…$/)
+    await page.shows('No application has a lease')
+    t.equal(await db.count({ prefix: 'svc/' }), 0)
+  })
+
+  await t.test('a lease says whether it holds its lock, and Locks lists all namespaces', async t => {
+    const shop = db.namespace('shop/')
+    const holder = await shop.lock('import', { ttl: '2m' })
+    const waiter = shop.lock('import', { ttl: '2m', wait: '10m' })
+    for (const role of ['(held by', '(waiting)']) await page.shows(`lock import in shop/ ${role}`)
+    const outer = await db.semaphore('api', 2).acquire({ ttl: '2m' })
+    await page.shows('semaphore api (held by')
+    await open('locks')
+    await page.shows('1 waiting')
+    t.strictSame(await textsOf('li > strong, li > strong + span'), ['api', 'semaphore', 'import', 'lock in shop/'])
+    await page.fill('[type=search]', 'other/')
+    await page.shows('No client holds a lock')
+    await outer.release()
+
+    await open('leases')
+    for (const role of ['(held by', '(waiting)']) await page.shows(role)
+    // Only the button of the waiter keeps its text.
+    await page.evaluate(
+      "[...document.querySelectorAll('li')].find(row => /held by/.test(row.innerText)).lastChild.textContent = ''"
+    )
+    const asked = await agreedAfter('Revoke', () => holder.release().then(() => waiter))
+    t.match(asked, /\nlock import in shop\/ \(waiting\)$/)
+    await page.shows('Nothing was done')
+    t.equal((await shop.holders('lock', 'import')).length, 1, 'the waiter has become the holder, and stays it')
+    await (await waiter).release()
+  })
+
+  await t.test('a folder follows its keys and their values, and a search says how old it is', async t => {
+    for (const key of ['config/a', 'config/b']) await db.put(key, 'first')
+    await open('keys/in/config/')
+    await page.shows('first')
+    await Promise.all([db.delete('config/a'), db.put('config/b', 'second'), db.put('config/c/d', '')])
+    for (const text of ['second', 'c/\n1 key']) await page.shows(text)
+    await until('the end of the deleted key', async () => String(await textsOf('.keys a')) === 'b,c/')
+    await page.fill('[type=search]', 'b')
+    await page.shows('1 match in 2 keys')
+    t.match(await page.text(), /At \d+:\d+.*: 1 match/)
+    await db.delete('config/b')
+    await page.shows('does not exist')
+  })
+
+  await t.test('a job is deleted only if it is the one that the question has named', async t => {
+    const mails = createQueue(db, 'mail')
+    const replace = (to: string) => () => mails.add(to, { id: 'reminder', replace: true })
+    await replace('ada')()
+    await open('queues//mail')
+    await page.shows('"ada"')
+    t.equal(await askedAfter(replace('bob'), 'Delete'), 'Delete the waiting job reminder?\n"bob"')
+    await agreedAfter('Delete', replace('eve'))
+    await page.shows('Nothing was done')
+    t.equal((await mails.get('reminder'))?.data, 'eve')
+
+    const finished = new AbortController()
+    const worker = mails.work(async () => void (await once(finished.signal, 'abort')), { onError: () => {} })
+    await page.click('1 active')
+    await page.shows('Cancel')
+    const asked = await askedAfter(replace('later'), 'Cancel')
+    t.equal(asked, 'Cancel the job reminder, and delete its replacement?\n"eve"')
+    const stopped = worker.stop()
+    finished.abort()
+    await stopped
+  })
+
+  await t.test('an action on all jobs counts them, and spares those that arrive during its question', async t => {
+    const reports = createQueue(db, 'reports')
+    const add = (id: string) => () => reports.add({}, { id, group: 'acme' })
+    const waiting = async (): Promise<string[]> => (await reports.list('waiting')).jobs.map(({ id }) => id)
+    await add('first')()
+    await open('queues//reports')
+    await page.shows('first')
+    t.match(await askedAfter(add('second'), 'Delete all'), /^Delete 2 waiting jobs of the queue reports\?/)
+    await agreedAfter('Delete all', add('third'))
+    await page.shows('Delete the jobs of the queue reports: done.')
+    t.strictSame(await waiting(), ['third'])
+
+    await page.click('groups')
+    t.match(await agreedAfter('Empty', add('fourth')), /^Delete 1 waiting job and 0 delayed jobs of the group acme\?/)
+    await page.shows('Delete the jobs of the group acme: done.')
+    t.strictSame(await waiting(), ['fourth'])
+
+    const worker = reports.work(() => Promise.reject(new Error('no printer')), { attempts: 1, onError: () => {} })
+    await page.click('1 dead')
+    const asked = await agreedAfter('Retry all', async () => {
+      await add('fifth')()
+      await until('another dead job', async () => (await reports.counts()).dead === 2)
+      await worker.stop()
+    })
+    t.equal(asked, 'Retry 1 dead job of the queue reports?')
+    await page.shows('Retry the jobs of the queue reports: done.')
+    t.strictSame(await waiting(), ['fourth'])
+    await page.click('0 delayed')
+    await page.shows('There are no delayed jobs here.')
+  })
+
+  await t.test('the question for the limits of a group offers the current ones', async t => {
+    await page.click('groups')
+    await page.shows('Set limits')
+    await createQueue(db, 'reports').group('acme').setLimits({ concurrency: 4 })
+    await page.evaluate('questions = []; prompt = (_, offered) => (questions.push(offered), null)')
+    await page.click('Set limits')
+    t.equal(await question(), '4')
+  })
+})
