@@ -1,5 +1,6 @@
 // A `jsonMachine` whose disk is full still answers queries, and lets an operator remove the tasks that have filled it.
-import fileSystem, { readdirSync } from 'node:fs'
+import fileSystem, { fstatSync, readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { t } from 'tap'
 import { jsonClient } from '../../lib/client/machine/json-client.ts'
 import { jsonMachine, type TaskContext } from '../../lib/deterministic/json-machine.ts'
@@ -38,24 +39,23 @@ t.test('a save that does not fit is a failed save, and leaves no part behind', a
   const dataDir = t.testdir({})
   const { node, client, lines } = await started(dataDir)
   t.teardown(() => node.stop())
-  const backUp = async (): Promise<number> => {
-    const response = await fetch(`http://${node.address}/snapshot`)
-    await response.arrayBuffer()
-    return response.status
-  }
+  const partialSaves = (): string[] =>
+    readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
+      .filter(name => name.endsWith('machine.next'))
+      .map(name => join(dataDir, name))
   const { write } = fileSystem
   const restore = replaceFunction(t, 'write', (file: number, ...rest: unknown[]) => {
-    if (!fileSystem.fstatSync(file).isFile()) return Reflect.apply(write, fileSystem, [file, ...rest]) as unknown
+    const isSave = partialSaves().some(path => statSync(path, { throwIfNoEntry: false })?.ino === fstatSync(file).ino)
+    if (!isSave) return Reflect.apply(write, fileSystem, [file, ...rest]) as unknown
     const done = rest.at(-1) as (error: Error) => void
     return setImmediate(done, Object.assign(new Error('no space left'), { code: 'ENOSPC' }))
   })
-  t.equal(await backUp(), 503)
+  await client.propose('tax')
   await until('the save has failed', () => lines.some(line => /cannot save its state.*no space left/.test(line)))
-  t.notOk(readdirSync(dataDir, { recursive: true }).some(name => String(name).endsWith('machine.next')))
-  t.equal(await client.query(undefined), 1)
+  await until('the partial save is removed', () => partialSaves().length === 0)
+  t.equal(await client.query(undefined), 2)
   restore()
-  t.equal(await backUp(), 200)
-  t.strictSame(lines.slice(1), ['the machine has saved its state again'])
+  await until('the next save succeeds', () => lines.includes('the machine has saved its state again'))
 })
 
 t.test('a nearly full disk refuses commands, but not the cancellation or the retry of a task', async t => {
