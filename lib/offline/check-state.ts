@@ -1,7 +1,7 @@
 // Reads the whole state that the base record names: its files, and every row with its CRC.
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { readU16, readU32, readU64, toHex } from '../base/bytes.ts'
+import { readU32, readU64, toHex } from '../base/bytes.ts'
 import { crc32 } from '../base/checksum/crc32.ts'
 import { StrettoError } from '../base/errors/errors.ts'
 import { nullIfAbsent } from '../base/process/absent-files.ts'
