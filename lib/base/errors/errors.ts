@@ -104,7 +104,7 @@ const codesOfUnknownFate: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * - `unknown-name`: the release on the node has no such command or query.
  * - `rule-failed`: the command or query has a bug, which the node has logged; or `apply` of a `jsonMachine` has thrown
  *   an error that is no `Refusal`.
- * - `rule-suspended`: the command or query has blocked a leader, which refuses it for a while.
+ * - `rule-suspended`: the command or query has blocked a node, which refuses it for a while.
  * - `result-gone`: the command was applied, but its result is lost.
  * - `key-reused`: the idempotency key has succeeded with another command or input.
  */
