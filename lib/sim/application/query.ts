@@ -1,6 +1,6 @@
 // Queries the machine of a running node directly, like `EmbeddedNode.query` in a user's program.
 import { StrettoError } from '../../base/errors/errors.ts'
-import type { QueryContext } from '../../state/application/command-execution.ts'
+import type { QueryContext } from '../../state/application/command-context.ts'
 import type { SimCluster } from '../cluster.ts'
 import type { SimNode } from '../node/sim-node.ts'
 import { callMsMax, type SimulatedCaller } from '../workload/workload.ts'
