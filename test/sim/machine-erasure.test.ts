@@ -54,11 +54,12 @@ t.test('the events stay for 5 s, later ones are kept, and their numbers continue
   const eventAfter = async (after: number) => (await scene.end(scene.client.events({ after }).next())).value
   await erasures.finish()
   await scene.propose('third')
-  // This acknowledges the last result, so that the erasure waits only for the event.
-  await scene.propose('count')
   const run = erasures.begin()
   erasures.ask(scene.leader, run)
-  await scene.pass(4_500)
+  await scene.pass(100)
+  // This acknowledges the last result, so that the erasure waits only for the event.
+  await scene.propose('count')
+  await scene.pass(4_400)
   t.has(await eventAfter(2), { index: 3, event: 'public' })
   await scene.propose('fourth')
   t.strictSame(await erasures.finish(run), ['erased'])

@@ -29,13 +29,13 @@ function rehearse(first: Rule, second: Rule, options: Partial<SimulateOptions> =
 
 t.beforeEach(t => void t.capture(console, 'warn', () => {}))
 
-t.test('a bug in a new rule is a violation in every seed, also if faults have prevented the rise', async t => {
+t.test('a bug in a new rule is a violation in every seed, also if the run is too short for the rise', async t => {
   const found: unknown[] = []
   const onSeed: SimulateOptions['onSeed'] = ({ violation }) => void found.push(violation?.invariant)
   const { violations } = await rehearse(
     () => 1,
     version => (version < 2 ? 1 : missing.seat),
-    { seed: 1, seeds: 4, onSeed }
+    { seeds: 4, duration: '1s', onSeed }
   )
   t.strictSame(
     found,
