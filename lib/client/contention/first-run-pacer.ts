@@ -6,6 +6,8 @@ import type { SessionClient } from '../session-client.ts'
 
 /** The runs of a group resume together, so the clock can be read only between two groups. */
 const groupSize = 16
+/** A read reaches the code of its function within so many promise callbacks. Later work counts for the next group. */
+const callbacksPerGroup = 16
 /** After this time, the remaining groups wait for the next tick. */
 const sliceMs = 25
 
@@ -14,8 +16,8 @@ export class FirstRunPacer {
   readonly #session: SessionClient
   /** How many runs have got each key in one tick, and what their groups wait for. */
   #readers = { tick: -1, counts: new Map<string, number>(), groups: [] as Promise<void>[] }
-  /** Null until a waiting group has resumed in this tick. */
-  #sliceEndsAt: number | null = null
+  /** Each resumes a group, the oldest first. */
+  readonly #waiting: (() => void)[] = []
 
   constructor(session: SessionClient) {
     this.#session = session
@@ -32,14 +34,26 @@ export class FirstRunPacer {
       counts.set(key, count + 1)
       ahead = Math.max(ahead, count)
     }
-    return ahead < groupSize ? null : (groups[Math.floor(ahead / groupSize)] ??= this.#awaitSlice())
+    return ahead < groupSize ? null : (groups[Math.floor(ahead / groupSize)] ??= this.#addGroup())
   }
 
-  async #awaitSlice(): Promise<void> {
+  #addGroup(): Promise<void> {
+    return new Promise(resume => {
+      if (this.#waiting.push(resume) === 1) void this.#resumeGroups()
+    })
+  }
+
+  /** Nothing else runs between promise callbacks, so the other work of a busy process does not use up a slice. */
+  async #resumeGroups(): Promise<void> {
     const { env } = this.#session.context
-    do {
-      await new Promise<void>(resolve => env.defer(resolve))
-      if (this.#sliceEndsAt === null) env.defer(() => (this.#sliceEndsAt = null))
-    } while (env.now() >= (this.#sliceEndsAt ??= env.now() + sliceMs))
+    let endsAt = env.now() + sliceMs
+    while (this.#waiting.length > 0) {
+      for (let left = callbacksPerGroup; left > 0; left--) await Promise.resolve()
+      if (env.now() >= endsAt) {
+        await new Promise<void>(resolve => env.defer(resolve))
+        endsAt = env.now() + sliceMs
+      }
+      this.#waiting.shift()!()
+    }
   }
 }
