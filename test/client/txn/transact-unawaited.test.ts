@@ -31,6 +31,16 @@ t.test('each kind of write that follows a pending read refuses the whole transac
   t.equal(await revision(), before)
 })
 
+t.test('if two reads fail, the one that the function has not yet awaited is no unhandled rejection', async t => {
+  const transaction = db.transact(async tx => {
+    const [first, second] = [tx.range({ prefix: 'a', limit: -1 }), tx.range({ prefix: 'b', limit: -1 })]
+    return [await first, await second]
+  })
+  await t.rejects(transaction, { code: 'BAD_REQUEST' })
+  // An unhandled rejection would fail this test during the next call.
+  await revision()
+})
+
 t.test('any mix of awaited and unawaited branches stores all writes or none', async t => {
   const steps = {
     get: (tx: Transaction<string>) => tx.get('read'),
