@@ -2,3 +2,4 @@
 
 export type { Applied } from '../client/machine/json-client.ts'
 export type { RequiredTimers, ResultRules, TimerRules } from './definition.ts'
+export type { MemoryNames, MemoryStructures } from './memory-index.ts'
