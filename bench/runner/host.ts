@@ -10,13 +10,15 @@ import {
   rmSync,
   writeSync
 } from 'node:fs'
-import { availableParallelism, tmpdir } from 'node:os'
+import { availableParallelism, type CpuInfo, cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { systemErrorCode } from '../../lib/base/errors/usage-error.ts'
 import { medianOf } from './spread.ts'
 
 const syncsCount = 50
+const busyLookMs = 300
+const busyShareMax = 0.4
 const clockTicksPerSecond = 100
 const wakeUpsPattern = /^voluntary_ctxt_switches:\s+(\d+)/m
 
@@ -35,6 +37,19 @@ export function describeMachine(hostsNodes: boolean): Machine {
     platform: `${process.platform}-${process.arch}`,
     fsyncMs: hostsNodes ? measureSync() : null
   }
+}
+
+/** Returns a warning if the CPUs are busy. Call it before the benchmark has started any process. */
+export async function busyMachineRemarks(readCpus = cpus): Promise<string[]> {
+  const before = readCpus()
+  await sleep(busyLookMs)
+  const growthOf = (after: CpuInfo[], read: (times: CpuInfo['times']) => number): number =>
+    after.reduce((sum, { times }, at) => sum + read(times) - read(before[at]!.times), 0)
+  const after = readCpus()
+  const busyMs = growthOf(after, ({ user, nice, sys, irq }) => user + nice + sys + irq)
+  const share = busyMs / (busyMs + growthOf(after, ({ idle }) => idle))
+  const text = `Other processes keep the CPUs ${Math.round(100 * share)} % busy, so the figures will be too low.`
+  return share > busyShareMax ? [text] : []
 }
 
 function measureSync(): number {

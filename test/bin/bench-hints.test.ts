@@ -1,5 +1,6 @@
 // What `stretto bench` tells a user who has not read its help.
 import { t } from 'tap'
+import { busyMachineRemarks } from '../../bench/runner/host.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
 import { until } from '../helpers/time/awaited.ts'
@@ -23,4 +24,14 @@ t.test('the full benchmark begins with its duration and the quick run', async t 
   t.teardown(() => run.stop())
   await until('the first line', () => run.err.includes('\n'))
   t.match(run.err, /^The full benchmark takes about \d\d min\. 'stretto bench --quick' /)
+})
+
+t.test('the report says when other processes keep the machine busy', async t => {
+  const remarksAt = (busyMs: number) => {
+    let looks = 0
+    const cpu = (look: number) => ({ user: look * busyMs, nice: 0, sys: 0, irq: 0, idle: look * (100 - busyMs) })
+    return busyMachineRemarks(() => [{ model: '', speed: 0, times: cpu(++looks) }])
+  }
+  t.strictSame(await remarksAt(90), ['Other processes keep the CPUs 90 % busy, so the figures will be too low.'])
+  t.strictSame(await remarksAt(10), [])
 })

@@ -5,7 +5,7 @@ import { htmlReport } from '../../../bench/reports/html.ts'
 import { jsonReport } from '../../../bench/reports/json.ts'
 import { type BenchReport, withoutBaselines } from '../../../bench/reports/report.ts'
 import { TextReport, workloadList } from '../../../bench/reports/text.ts'
-import { describeMachine } from '../../../bench/runner/host.ts'
+import { busyMachineRemarks, describeMachine } from '../../../bench/runner/host.ts'
 import { Runner } from '../../../bench/runner/runner.ts'
 import { planRun, quickLimitMs } from '../../../bench/workloads/plan.ts'
 import { errorText, UsageError } from '../../../lib/base/errors/usage-error.ts'
@@ -45,7 +45,7 @@ async function runBench(options: BenchOptions, command: Command): Promise<void> 
     machine: describeMachine(running === null),
     settings,
     workloads: choices.map(([name]) => name),
-    remarks: [...remarks, ...plan.remarks],
+    remarks: [...remarks, ...plan.remarks, ...(await busyMachineRemarks())],
     results: [],
     skipped: [],
     roundTripMs: null,
