@@ -1,4 +1,4 @@
-// A node does not start without the cluster, the backup, the key or the token that its program or its environment names.
+// A node does not start without the cluster, the backup, the key or the token that its program or environment names.
 import { type Test, t } from 'tap'
 import { jsonMachine, type StoreOptions, startNode, startStore } from '../../lib/embedded/embed.ts'
 import { readEmbeddedOptions } from '../../lib/embedded/read-options.ts'
