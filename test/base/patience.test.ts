@@ -1,4 +1,4 @@
-// A limit on the wait begins when most callers give up, and ends when nothing is refused any more.
+// A limit on the wait begins when most callers give up, and ends when nothing is refused any more, or after 30 s.
 import { t } from 'tap'
 import { Patience } from '../../lib/base/patience.ts'
 
@@ -15,7 +15,7 @@ t.test('three more callers must have given up than were answered', async t => {
   const limits = [
     patienceAfter(2_000, 2_000),
     patienceAfter(2_000, 2_000, 'answered', 2_000),
-    patienceAfter('answered', 'answered', 2_000, 2_000, 2_000),
+    patienceAfter('answered', 2_000, 2_000, 2_000, 2_000),
     patienceAfter(99, 99, 99),
     patienceAfter(100, 100, 100)
   ].map(patience => patience.waitMsMax(0))
@@ -24,7 +24,27 @@ t.test('three more callers must have given up than were answered', async t => {
 
 t.test('the limit lasts while calls are refused, and a short one grows to 200 ms', async t => {
   const patience = patienceAfter(250, 250, 250)
-  const limits = [10_000, 20_000, 60_000].map(now => (patience.onRefused(now), patience.waitMsMax(now)))
+  const limits = [10_000, 20_000, 25_000].map(now => (patience.onRefused(now), patience.waitMsMax(now)))
   t.strictSame(limits, [100, 200, 200])
-  t.strictSame([patience.waitMsMax(61_000), patience.waitMsMax(61_001)], [200, Infinity])
+  t.strictSame([patience.waitMsMax(26_000), patience.waitMsMax(26_001)], [200, Infinity])
+})
+
+t.test('the refusals of patient callers do not keep the limit for ever', async t => {
+  const patience = patienceAfter(1_000, 1_000, 1_000)
+  const limits = [30_000, 30_001].map(now => (patience.onRefused(now), patience.waitMsMax(now)))
+  t.strictSame(limits, [200, Infinity])
+})
+
+t.test('callers who leave together must outnumber the answers of the last second', async t => {
+  const limitAfter = (count: number, pauseMs: number, end: 'onGivenUp' | 'onTimedOut' = 'onGivenUp'): number => {
+    let now = 0
+    const patience = new Patience({ now: () => now })
+    for (; now < 60_000; now += 20) patience.onAnswered()
+    now += pauseMs
+    for (let left = count; left > 0; left--) patience[end](1_000)
+    return patience.waitMsMax(now)
+  }
+  t.strictSame([limitAfter(3, 0), limitAfter(45, 0), limitAfter(55, 0)], [Infinity, Infinity, 200])
+  t.equal(limitAfter(3, 5_000), 200, 'a pause leaves no recent answers')
+  t.equal(limitAfter(3, 0, 'onTimedOut'), 200, 'the timeouts of the node need no majority')
 })

@@ -39,6 +39,7 @@ t.test('only a caller who has waited for the node counts as giving up', async t 
     const seen: string[] = []
     const patienceOf = (kind: string) => ({
       onAnswered: () => seen.push(`${kind} answered`),
+      onTimedOut: () => seen.push(`${kind} timed out`),
       onGivenUp: (waitedMs: number) => seen.push(`${kind} ${waitedMs}`)
     })
     const [method, path] = line.split(' ')
@@ -54,7 +55,7 @@ t.test('only a caller who has waited for the node counts as giving up', async t 
     [['query 700'], 'POST /v3/kv/range', 700, null],
     [['call 700'], 'POST /v3beta/kv/put', 700, null],
     [['call answered'], 'PUT /v1/kv/a', 700, 409],
-    [['call 1000'], 'PUT /v1/kv/a', 5_000, 504],
+    [['call timed out'], 'PUT /v1/kv/a', 5_000, 504],
     [[], 'PUT /v1/kv/a', 200, 503],
     [[], 'PUT /v1/kv/a', 700, null, false],
     [[], 'POST /v3/watch', 700, null]

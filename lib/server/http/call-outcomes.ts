@@ -1,6 +1,6 @@
 // Tells `Patience` how the calls over HTTP end.
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Patience, usualPatienceMs } from '../../base/patience.ts'
+import type { Patience } from '../../base/patience.ts'
 import { clientTimeoutMsDefault } from '../../client/session-client.ts'
 
 /** The calls for keys or for a machine. The first group matches those that only read, whatever their method is. */
@@ -24,6 +24,6 @@ export function observeOutcome(
     // A caller that leaves during its upload or download has not waited for the node.
     if (!response.headersSent) return void (request.complete && patience.onGivenUp(waitedMs))
     if (response.statusCode < 503) patience.onAnswered()
-    else if (waitedMs >= timedOutMs) patience.onGivenUp(usualPatienceMs)
+    else if (waitedMs >= timedOutMs) patience.onTimedOut()
   })
 }
