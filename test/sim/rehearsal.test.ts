@@ -53,6 +53,17 @@ t.test('a release that keeps the bug of an old rule, and mends it with its versi
   t.match(warnings.join('|'), /^`apply` has failed with a TypeError[^|]*$/)
 })
 
+t.test('a release without a new version must keep the bugs too, unless that version was held back', async t => {
+  const apply: JsonMachine['apply'] = (_, { version }) => (version < 2 ? 1 : missing.seat)
+  const found: unknown[] = []
+  for (const automaticVersionMax of [2, 1]) {
+    const machine = () => jsonMachine({ ...stateless, version: 2, automaticVersionMax, apply } as JsonMachine)
+    const { violations } = await rehearse(Number, Number, { upgradeFrom: machine, machine, faults: [] })
+    found.push(violations.map(({ invariant }) => invariant))
+  }
+  t.strictSame(found, [[], ['rule-failed']])
+})
+
 t.test('a run warns unless a command has succeeded under the new rules', async t => {
   const one = (): number => 1
   const refusing: Rule = version => {
