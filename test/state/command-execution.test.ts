@@ -38,11 +38,14 @@ t.test('long work leaves time for others between the commands', async t => {
     env.defer(ask)
   }
   env.defer(ask)
-  let outcomes: readonly Outcomes[] | null = null
-  execution.run(batches, (_, found) => {
-    outcomes = found
-  })
-  t.ok(time.until(() => outcomes !== null))
+  const outcomes: Outcomes[] = []
+  // A long run answers early, and its owner passes the remaining records again.
+  const runRest = (): void =>
+    execution.run(batches.slice(outcomes.length), (_, found) => {
+      if (outcomes.push(...found) < batches.length) env.defer(runRest)
+    })
+  runRest()
+  t.ok(time.until(() => outcomes.length === batches.length))
   t.same(
     executed,
     Array.from({ length: 30 }, (_, at) => String(at))
