@@ -183,8 +183,12 @@ t.test('a backup refuses a release that lacks its version, or that computes othe
   await run('snapshot', 'save', file('notes.backup'))
   t.match(await read(file('notes.backup'), 'first.mjs'), { code: 2, err: /needs machine version 2: use the release/ })
   await uploaded()
-  await propose({ note: 'first' })
-  // The log has the results of the voters once they have compared their states.
-  await until('the refusal', async () => (await read(backupTo, 'changed.mjs')).err.includes('has other results'))
+  // The log has the results of the voters once they have compared their states. Commands continue, because a later
+  // full backup, as after an election, leaves none of the earlier ones to execute.
+  await until('the refusal', async () => {
+    await propose({ note: 'first' })
+    await uploaded()
+    return (await read(backupTo, 'changed.mjs')).err.includes('has other results')
+  })
   t.has(await read(backupTo), { code: 0, out: 'first\n' })
 })
