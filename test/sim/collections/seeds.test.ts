@@ -55,7 +55,7 @@ const rarerFeatures = [
   'corruption',
   'crash'
 ]
-const fixedSeeds = [301, 308]
+const fixedSeeds = [301, 302]
 
 const tally: Tally = new Map()
 const missing = (features: readonly string[]): string[] => features.filter(feature => !tally.get(feature))
