@@ -7,7 +7,7 @@ import { connectMachineInNode } from '../../lib/client/nodejs/node-connect.ts'
 import { startNode } from '../../lib/embedded/embed.ts'
 import { cancelTasks, inspectMachine } from '../../lib/machine/administration.ts'
 import { callKind } from '../../lib/machine/calls.ts'
-import { defineMachine, effect, machineClient, refusal, table, timer } from '../../lib/machine/machine.ts'
+import { defineMachine, effect, inMemory, machineClient, refusal, table, timer } from '../../lib/machine/machine.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { filesWith } from '../helpers/files-with.ts'
 import { ManualLeader } from '../helpers/machine/manual-leader.ts'
@@ -16,9 +16,16 @@ import { until } from '../helpers/time/awaited.ts'
 /** Every text that has to go begins with this. */
 const secret = 'PERSONAL'
 
+const texts = inMemory({
+  create: () => new Set<string>(),
+  entry: ({ email }: { email: string }, key: string) => `${key}: ${email}`,
+  add: (all, text) => all.add(text),
+  remove: (all, text) => all.delete(text)
+})
+
 const machine = defineMachine({
   state: {
-    users: table<{ email: string }>().indexed({ indexes: { email: [{ field: 'email', ignoreCase: true }] } }),
+    users: table<{ email: string }>().indexed({ indexes: { email: [{ field: 'email', ignoreCase: true }], texts } }),
     reminder: timer(),
     mail: effect<string, string>()
   },
@@ -36,7 +43,10 @@ const machine = defineMachine({
   },
   timers: { reminder() {} },
   results: { mail() {} },
-  queries: { users: ({ state }) => state.users.by.email.list().map(({ key }) => key) }
+  queries: {
+    users: ({ state }) => state.users.by.email.list().map(({ key }) => key),
+    texts: ({ state }) => [...state.users.by.texts].sort()
+  }
 })
 
 async function mail(_data: string, { id }: { id: string }): Promise<string> {
@@ -73,6 +83,8 @@ t.test('rows, index entries, ended tasks and results leave all members and the b
   const receipt = await call.echo('current', { idempotencyKey: 'order' })
   await call.put(['kept', `${secret} email`])
   await call.put([`${secret} key`, 'a'])
+  const textsOnEach = () => Promise.all(nodes.map(node => machineClient<typeof machine>(node).query.texts()))
+  for (const found of await textsOnEach()) t.strictSame(found, [`${secret} key: a`, `kept: ${secret} email`])
   await call.remind(`${secret} timer`)
   for (const id of ['sent', `${secret} id`]) await call.mail(id)
   // Each of these clients leaves a result that it never acknowledges.
@@ -113,6 +125,7 @@ t.test('rows, index entries, ended tasks and results leave all members and the b
   const restored = machineClient<typeof machine>(nodes.at(-1)!)
   t.equal(await restored.call.echo('current', { idempotencyKey: 'order', timeout: '60s' }), receipt)
   t.strictSame(await restored.query.users(), ['kept'])
+  for (const found of await textsOnEach()) t.strictSame(found, ['kept: b'])
   t.strictSame(filesWith(copy.dataDir, secret, secret.toLowerCase()), [])
 })
 
