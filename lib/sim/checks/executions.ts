@@ -27,11 +27,6 @@ export class Executions {
   /** The last executed serial of each session. Calls of a client take effect in call order. */
   readonly #last = new Map<string, number>()
 
-  /** Number of executed entries. */
-  get count(): number {
-    return this.#order.length
-  }
-
   /** The machine continues after `durable`. */
   opened(position: ExecutionPosition, durable: Index): void {
     position.next = partitionPoint(this.#order.length, at => this.#order[at]! <= durable)
