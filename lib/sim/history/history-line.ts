@@ -1,4 +1,5 @@
 // Parses and validates one line of a history file.
+import { shorten } from '../../base/errors/message-text.ts'
 import { parseJson } from '../../base/text/json.ts'
 import type { Value } from './register-model.ts'
 import type { ModelKey } from './sequential-model.ts'
@@ -139,10 +140,5 @@ function isOneOf<T>(all: readonly T[], value: unknown): value is T {
 
 /** "is missing: it has to be", "is {} and has to be". */
 function wrong(value: unknown): string {
-  return value === undefined ? 'is missing: it has to be' : `is ${brief(value)} and has to be`
-}
-
-function brief(value: unknown): string {
-  const text = JSON.stringify(value)
-  return text.length > 40 ? `${text.slice(0, 40)}...` : text
+  return value === undefined ? 'is missing: it has to be' : `is ${shorten(JSON.stringify(value), 40)} and has to be`
 }
