@@ -102,6 +102,13 @@ for (const [name, kind] of Object.entries(kinds))
     }
   })
 
+t.test('slow queries that share a frame stop their node only once', async t => {
+  const ask: Kind['ask'] = client => Promise.all([kinds.json.ask(client), kinds.json.ask(client)])
+  const cluster = await clusterOf({ ...kinds.json, ask }, 1, 5_000)
+  t.match(await cluster.ask(), { reason: 'rule-suspended' })
+  t.equal(cluster.runs.length, 1)
+})
+
 t.test('the refusal lasts ten times as long as the run', async t => {
   const { scene, runs, ask } = await clusterOf(kinds.json, 1, 5_000)
   await ask()
