@@ -113,6 +113,31 @@ void t.test('a later request reads only the jobs that have become due, and begin
   t.match(await census.read(), [{ waiting: 4_005, delayed: 4_995 }])
 })
 
+void t.test('the census knows the namespaces with locks, without reading a key again', async t => {
+  const keys = new Keys()
+  let now = 0
+  const census = new QueueCensus(keys, () => now)
+  const [holder, waiter] = ['shop/\0lock\0import\0a', 'shop/\0lock\0import\0b']
+  const others = ['session/1', 'odd\0lock', `${prefixOf('mail/')}\0lock\0worker/1\0a`]
+  for (const key of [holder, waiter, '\0election\0main\0a', ...others]) keys.toggle(key)
+  const reading = census.read()
+  keys.toggle(holder)
+  await reading
+  t.strictSame(census.lockNamespaces.toSorted(), ['', 'shop/'])
+  for (const key of [waiter, 'api/\0semaphore\0calls\0h/a']) keys.toggle(key)
+  await census.read()
+  t.strictSame([census.lockNamespaces.toSorted(), keys.scans], [['', 'api/'], 1])
+
+  keys.toggle(prefixOf('') + keyOf.timed(1_000))
+  now = 1_000
+  keys.failure = new Error('corrupt')
+  await t.rejects(census.read(), /corrupt/)
+  keys.failure = null
+  keys.toggle('\0election\0main\0a')
+  await census.read()
+  t.strictSame(census.lockNamespaces, ['api/'], 'the count begins again after a failure')
+})
+
 void t.test('a request for many queues reads only those with a job that is due, and lets other work run', async t => {
   const keys = new Keys()
   let now = 0

@@ -63,7 +63,7 @@ t.test('the console beside other clients', { skip }, async t => {
     const asked = await askedAfter(() => replace('svc/new', 'svc/newer'), 'Revoke')
     t.equal(asked, `Revoke lease ${lease.id} and delete 1 key?\nsvc/newer`)
     await agreedAfter('Revoke', () => replace('svc/newer', 'svc/unseen'))
-    await page.shows('Nothing was done')
+    await page.shows(`Nothing was done, because it has changed. Try again, or run "stretto lease revoke ${lease.id}"`)
     t.equal((await db.get('svc/unseen'))?.leaseId, lease.id)
 
     await Promise.all(Array.from({ length: 29 }, (_, at) => db.put(`svc/${10 + at}`, '', { lease })))
@@ -71,6 +71,9 @@ t.test('the console beside other clients', { skip }, async t => {
     await page.shows('svc/unseen')
     await replace('svc/unseen', 'svc/last')
     await page.shows('svc/last')
+    await agreedAfter('Revoke', () => replace('svc/last', 'svc/later'))
+    await page.shows('Nothing was done')
+    t.equal(await db.count({ prefix: 'svc/' }), 30, 'a change beyond the named keys counts too')
     t.match(await agreedAfter('Revoke', async () => {}), /delete 30 keys\?(\nsvc\/\d+){20}\n…$/)
     await page.shows('No application has a lease')
     t.equal(await db.count({ prefix: 'svc/' }), 0)
@@ -101,6 +104,34 @@ t.test('the console beside other clients', { skip }, async t => {
     await page.shows('Nothing was done')
     t.equal((await shop.holders('lock', 'import')).length, 1, 'the waiter has become the holder, and stays it')
     await (await waiter).release()
+  })
+
+  await t.test('Locks finds each namespace with a few requests, however many other keys expire', async t => {
+    await open('cluster')
+    await Promise.all(Array.from({ length: 1_000 }, (_, at) => db.put(`session/${at}`, '', { ttl: '1h' })))
+    const namespaces = ['shop/', Uint8Array.of(0xff, 0x2f)]
+    const locks = await Promise.all(namespaces.map(each => db.namespace(each).lock('export', { ttl: '2m' })))
+    // A client sends many requests in one message, so the test counts bytes.
+    await page.evaluate(`
+      sentBytes = 0
+      WebSocket.prototype.send = (send => function (data) {
+        sentBytes += data.byteLength
+        send.call(this, data)
+      })(WebSocket.prototype.send)`)
+    await open('locks')
+    await page.shows('lock in shop/')
+    const sentBytes = Number(await page.evaluate('sentBytes'))
+    t.ok(sentBytes < 2_000, `the page has sent ${sentBytes} bytes`)
+    t.strictSame(await textsOf('li > strong + span'), ['lock in shop/', 'lock in ff2f'])
+
+    await page.evaluate(`
+      fetchNow = fetch
+      fetch = (url, options) => (url.includes('/queues') ? Promise.reject(new Error('down')) : fetchNow(url, options))`)
+    await page.shows('Some namespaces may be missing')
+    t.notMatch(await page.text(), /No client holds/, 'a failure does not prove that there is no lock')
+    await page.evaluate('fetch = fetchNow')
+    for (const lock of locks) await lock.release()
+    await page.shows('No client holds a lock')
   })
 
   await t.test('a folder follows its keys and their values, and a search says how old it is', async t => {

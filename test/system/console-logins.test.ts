@@ -337,6 +337,20 @@ t.test('a login and its permissions change under an open page', { skip }, async 
   })
 })
 
+t.test('two tokens that a cluster ignores do not count as one user', { skip }, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  await enableUsers(cluster.client())
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/`)
+  await page.shows('Password or token')
+  await connectRoot(t, cluster.address('n1')).auth.disable()
+  await logIn(page, '', 'the-old-token-of-ada')
+  await page.evaluate("location.hash = '#/keys/in/hr%2F'")
+  for (const text of ['Cluster', 'Log out']) await page.click(text)
+  await logIn(page, '', 'the-old-token-of-bob')
+  await page.evaluate("new Promise(resolve => (addEventListener('popstate', resolve), history.back()))")
+  t.equal(await page.evaluate('location.hash'), '')
+})
+
 for (const isCached of [false, true]) {
   t.test(`Back shows nothing of the last user, ${isCached ? 'with' : 'without'} the cache`, { skip }, async t => {
     const cluster = await RealCluster.startInProcess(t, { size: 1 })

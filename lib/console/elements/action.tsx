@@ -11,6 +11,8 @@ export type Act = (name: string, work: () => Promise<unknown>, question?: string
 
 /** Work that fails with this error was cancelled by the user, and has no outcome. */
 export const cancellation = new Error('the action was cancelled')
+/** A question and the first 20 things that it names. */
+const linesMax = 21
 
 /** Cancels the action unless the user agrees. */
 export function ask(question: string): void {
@@ -18,10 +20,11 @@ export function ask(question: string): void {
 }
 
 /** For work that no revision can guard: the question names what is there now, and must still apply after the answer. */
-export async function askAboutCurrent(readQuestion: () => Promise<string>): Promise<void> {
+export async function askAboutCurrent(readQuestion: () => Promise<string>, remedy = 'Try again.'): Promise<void> {
   const question = await readQuestion()
-  ask(question)
-  if ((await readQuestion()) !== question) throw new Error('Nothing was done, because it has changed meanwhile.')
+  const lines = question.split('\n')
+  ask(lines.length > linesMax ? [...lines.slice(0, linesMax), '…'].join('\n') : question)
+  if ((await readQuestion()) !== question) throw new Error(`Nothing was done, because it has changed. ${remedy}`)
 }
 
 interface Outcome {

@@ -4,6 +4,7 @@ import { useMemo, useState } from 'preact/hooks'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import type { LeaseInfo } from '../../client/client.ts'
 import { formatHolder } from '../../client/lock/holder.ts'
+import { encodeBound } from '../../client/values/encoding.ts'
 import { askAboutCurrent, useAction } from '../elements/action.tsx'
 import { Button, Fault, LoadNotice, Refusal } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
@@ -51,7 +52,7 @@ export function LeasesView({ session }: ViewProps) {
  * Reads the first leases, with their keys if they have few, because the keys show what a lease is for. A lease in
  * `known` with an unchanged key count is not read again, since the requests would count as traffic.
  */
-export async function firstLeases({ db }: ConsoleSession, known: Map<string | number, ShownLease>, limit = leasesMax) {
+async function firstLeases({ db }: ConsoleSession, known: Map<string | number, ShownLease>) {
   const listed: LeaseInfo[] = []
   for await (const lease of db.leases.list()) if (listed.push(lease) > visitedMax) break
   const withKeys = async (lease: LeaseInfo): Promise<ShownLease> => {
@@ -64,14 +65,14 @@ export async function firstLeases({ db }: ConsoleSession, known: Map<string | nu
   }
   const visited: ShownLease[] = []
   const shown: ShownLease[] = []
-  for (let at = 0; at < visitedMax && shown.length <= limit; at += leasesMax) {
+  for (let at = 0; at < visitedMax && shown.length <= leasesMax; at += leasesMax) {
     const batch = await Promise.all(listed.slice(at, at + leasesMax).map(withKeys))
     visited.push(...batch)
     shown.push(...batch.filter(({ keys }) => !keys?.length || !keys.map(displayKey).every(isInternalKey)))
   }
   known.clear()
   for (const lease of visited) known.set(lease.idText ?? lease.id, lease)
-  return { leases: shown.slice(0, limit), isCut: shown.length > limit || listed.length > visitedMax }
+  return { leases: shown.slice(0, leasesMax), isCut: shown.length > leasesMax || listed.length > visitedMax }
 }
 
 function describeKey(key: StoredKey, role = '') {
@@ -86,7 +87,8 @@ async function readKeys({ db }: ConsoleSession, { id, idText }: LeaseInfo) {
   const withRole = async (key: StoredKey) => {
     const lock = lockOfKey(displayKey(key))
     if (!lock?.name) return describeKey(key)
-    const holder = (await db.namespace(lock.namespace).holders(lock.kind, lock.name)).find(each => each.leaseId === id)
+    const holders = await db.namespace(encodeBound(lock.namespace)).holders(lock.kind, lock.name)
+    const holder = holders.find(each => each.leaseId === id)
     return describeKey(key, holder === undefined ? ' (waiting)' : ` (held by ${formatHolder(holder)})`)
   }
   const keys = (await db.leases.ttl(idText ?? id, { keys: true }))?.keys
@@ -108,11 +110,11 @@ function Lease({ session, lease }: { readonly session: ConsoleSession; readonly 
   const readQuestion = async (): Promise<string> => {
     const names = (await readKeys(session, lease))?.map(({ label, role }) => `\n${label}${role}`)
     if (names === undefined) throw new Error('The lease has ended.')
-    const list = names.slice(0, keysLoadedMax).join('') + (names.length > keysLoadedMax ? '\n…' : '')
-    return `Revoke lease ${ref} and delete ${countText(names.length, 'key')}?${list}`
+    return `Revoke lease ${ref} and delete ${countText(names.length, 'key')}?${names.join('')}`
   }
   const { act } = useAction()
-  const revoke = () => askAboutCurrent(readQuestion).then(() => session.db.leases.revoke(ref))
+  const remedy = `Try again, or run "stretto lease revoke ${ref}", which deletes whatever keys the lease has by then.`
+  const revoke = () => askAboutCurrent(readQuestion, remedy).then(() => session.db.leases.revoke(ref))
   const toggleText = isWhole ? 'Fewer' : `All ${countText(keyCount, 'key')}`
   return (
     <li ref={row}>

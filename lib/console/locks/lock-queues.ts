@@ -1,11 +1,13 @@
 // Reads who holds the locks, semaphores and elections of a namespace, and who waits for them.
 import type { Client, Entry, Holder, LockKind } from '../../client/client.ts'
 import { holderOf } from '../../client/lock/holder.ts'
+import { encodeBound } from '../../client/values/encoding.ts'
 import { undoPrefix } from '../../client/values/reserved-keys.ts'
+import { displayKey, type StoredKey } from '../keys/key-path.ts'
 
 interface Contender extends Holder {
   readonly value: Uint8Array
-  readonly remaining: number | null
+  remaining?: number | undefined
 }
 
 interface ShownQueue {
@@ -18,7 +20,7 @@ interface ShownQueue {
 
 /** This many locks are shown, and as many semaphores and elections. */
 export const queuesMax = 1_000
-/** The remaining time is shown for this many holders of each kind. */
+/** The remaining time is shown for this many holders, since each costs a request. */
 const remainingMax = 100
 
 interface LockKey {
@@ -41,40 +43,35 @@ export function isInternalKey(key: string): boolean {
   return key.includes('\0jobqueue\0') || key.startsWith(undoPrefix)
 }
 
-/** @param namespace - The prefix of the keys; empty for those outside of namespaces. */
-export async function loadQueues(db: Client<Uint8Array>, namespace: string): Promise<readonly ShownQueue[]> {
+/** @param namespaces - The prefixes of the keys; the empty one stands for the keys outside of namespaces. */
+export async function loadQueues(db: Client<Uint8Array>, namespaces: readonly StoredKey[]): Promise<ShownQueue[]> {
   const kinds = ['election', 'lock', 'semaphore'] as const
-  return (await Promise.all(kinds.map(kind => loadKind(db, namespace, kind)))).flat()
+  const queues = (await Promise.all(namespaces.flatMap(place => kinds.map(kind => loadKind(db, place, kind))))).flat()
+  const timed = queues.flatMap(({ holders }) => holders).slice(0, remainingMax)
+  const leases = await Promise.all(timed.map(({ leaseId }) => db.leases.ttl(leaseId).catch(() => null)))
+  for (const [at, holder] of timed.entries()) holder.remaining = leases[at]?.remaining
+  return queues
 }
 
 /** Reads each queue whole, because any of its keys can be that of the holder. */
-async function loadKind(db: Client<Uint8Array>, namespace: string, kind: LockKind): Promise<readonly ShownQueue[]> {
+async function loadKind(db: Client<Uint8Array>, place: StoredKey, kind: LockKind): Promise<readonly ShownQueue[]> {
+  const namespace = displayKey(place)
   const queues = new Map<string, { entry: Entry<Uint8Array>; group: string }[]>()
-  for await (const entry of db.range({ prefix: `${namespace}\0${kind}\0` })) {
-    if (isInternalKey(entry.key)) continue
-    const { name, rest } = lockOfKey(entry.key.slice(namespace.length))!
+  for await (const entry of db.namespace(encodeBound(place)).range({ prefix: `\0${kind}\0` })) {
+    if (isInternalKey(namespace + entry.key)) continue
+    const { name, rest } = lockOfKey(entry.key)!
     if (!queues.has(name) && queues.size === queuesMax) break
     const entries = queues.get(name) ?? []
     entries.push({ entry, group: rest.slice(0, 2) })
     queues.set(name, entries)
   }
-  let shown = 0
-  return Promise.all(
-    Array.from(queues, async ([name, entries]) => {
-      const inOrder = entries.toSorted((a, b) => a.entry.createRevision - b.entry.createRevision)
-      const holds = ({ group }: { group: string }, at: number): boolean =>
-        kind === 'semaphore' ? group === 'h/' : at === 0
-      const holders = inOrder.filter(holds).map(({ entry }) => entry)
-      const waiting = inOrder.filter((each, at) => !holds(each, at)).map(({ entry }) => contenderOf(entry, null))
-      const withTime = holders.map(async entry => {
-        const lease = shown++ < remainingMax ? await db.leases.ttl(entry.leaseId).catch(() => null) : null
-        return contenderOf(entry, lease?.remaining ?? null)
-      })
-      return { namespace, kind, name, holders: await Promise.all(withTime), waiting }
-    })
-  )
-}
-
-function contenderOf(entry: Entry<Uint8Array>, remaining: number | null): Contender {
-  return { ...holderOf(entry), value: entry.value, remaining }
+  return Array.from(queues, ([name, entries]) => {
+    const [holders, waiting]: [Contender[], Contender[]] = [[], []]
+    for (const { entry, group } of entries.toSorted((a, b) => a.entry.createRevision - b.entry.createRevision)) {
+      const holds = kind === 'semaphore' ? group === 'h/' : holders.length === 0
+      const contenders = holds ? holders : waiting
+      contenders.push({ ...holderOf(entry), value: entry.value })
+    }
+    return { namespace, kind, name, holders, waiting }
+  })
 }

@@ -1,15 +1,12 @@
 // Locks, semaphores and elections, with who holds them and who waits.
-import { useMemo } from 'preact/hooks'
 import { formatDuration } from '../../base/text/duration-text.ts'
 import { formatHolder } from '../../client/lock/holder.ts'
 import { Fault, LoadNotice, NamespaceInput, Refusal } from '../elements/components.tsx'
 import { formatNumber, previewOf } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
-import { displayKey } from '../keys/key-path.ts'
-import { useNamespace } from '../keys/namespace.ts'
+import { namespaceOf, useNamespace } from '../keys/namespace.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
-import { firstLeases } from './leases-view.tsx'
-import { loadQueues, lockOfKey, queuesMax } from './lock-queues.ts'
+import { loadQueues, queuesMax } from './lock-queues.ts'
 
 const namespacesMax = 100
 
@@ -29,18 +26,16 @@ export function LocksView({ session, path }: ViewProps) {
   )
 }
 
-/** Without a namespace, it shows all. Each lock has a lease, so the leases lead to them without a search of all keys. */
+/** Without a namespace, it shows all that a node names. That list needs the permission `admin`. */
 function Queues({ session, namespace }: { readonly session: ConsoleSession; readonly namespace: string }) {
-  const known = useMemo(() => new Map(), [JSON.stringify(session.access.readable)])
   const load = async () => {
     const isAll = namespace === '' && session.access.may('read', { prefix: '' })
-    const listed = isAll ? await firstLeases(session, known, Infinity) : null
-    const locks = listed?.leases.flatMap(({ keys }) => keys ?? []).flatMap(key => lockOfKey(displayKey(key)) ?? [])
-    const places = [...new Set([namespace, ...(locks ?? []).map(lock => lock.namespace)])].sort()
-    const lists = await Promise.all(places.slice(0, namespacesMax).map(place => loadQueues(session.db, place)))
-    return { queues: lists.flat(), isCut: listed?.isCut === true || places.length > namespacesMax }
+    const census = isAll && session.access.isAdmin ? await session.census().catch(() => null) : null
+    const found = census?.lockNamespaces?.map(namespaceOf)
+    const queues = await loadQueues(session.db, found?.slice(0, namespacesMax) ?? [namespace])
+    return { queues, isCut: isAll && (found === undefined || found.length > namespacesMax) }
   }
-  const { data, error } = usePolling(load, 2_000, [known])
+  const { data, error } = usePolling(load, 2_000, [session])
   if (data === null) return <LoadNotice data={data} error={error} />
   const { queues, isCut } = data
   return (
@@ -59,7 +54,7 @@ function Queues({ session, namespace }: { readonly session: ConsoleSession; read
                 {kind === 'election' ? 'led by ' : 'held by '}
                 {holder.value.length > 0 && `${previewOf(holder.value)}, `}
                 {formatHolder(holder)}, token {holder.fencingToken}
-                {holder.remaining !== null && `, ends in ${formatDuration(holder.remaining)} unless renewed`}
+                {holder.remaining !== undefined && `, ends in ${formatDuration(holder.remaining)} unless renewed`}
               </span>
             ))}
             {waiting.length > 0 && (

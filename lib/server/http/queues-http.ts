@@ -5,23 +5,31 @@ import { keyBytes } from '../../protocol/kv/key-text.ts'
 import { splitQueueKey } from '../../queue/format/queue-keys.ts'
 import { queryOf } from './data-request.ts'
 import type { QueueSummary } from './queue-census.ts'
-import type { QueueRow } from './queue-row.ts'
+import type { NamespaceRow, QueueRow } from './queue-row.ts'
 import { sendJson } from './reply.ts'
 
+export interface Census {
+  readonly queues: readonly QueueSummary[]
+  readonly lockNamespaces: readonly string[]
+}
+
 /** Resolves with null if the node has not reached the revision, or not counted its queues, in a short time. */
-export type ReadQueues = (minRevision: number) => Promise<readonly QueueSummary[] | null>
+export type ReadQueues = (minRevision: number) => Promise<Census | null>
 
 export async function serveQueues(read: ReadQueues, request: IncomingMessage, response: ServerResponse) {
   const minRevision = Number(queryOf(request).get('min-revision') ?? 0)
   if (!(minRevision >= 0)) return sendJson(response, 400, { error: 'invalid min-revision: use a whole number' })
-  const summaries = await read(minRevision)
-  if (summaries === null)
+  const census = await read(minRevision)
+  if (census === null)
     return sendJson(response, 503, { error: 'this node has not counted its queues yet', counting: true })
-  const sorted = summaries.toSorted((a, b) => (a.prefix < b.prefix ? -1 : 1))
+  const sorted = census.queues.toSorted((a, b) => (a.prefix < b.prefix ? -1 : 1))
   const queues = sorted.map(({ prefix, ...stats }): QueueRow => {
     const { namespace, name } = splitQueueKey(prefix)!
-    const queue = keyBytes(name).toString()
-    return { queue, ...(namespace !== '' && jsonOfBytes('namespace', keyBytes(namespace))), ...stats }
+    return { queue: keyBytes(name).toString(), ...namespaceRow(namespace), ...stats }
   })
-  sendJson(response, 200, { queues })
+  sendJson(response, 200, { queues, lockNamespaces: census.lockNamespaces.toSorted().map(namespaceRow) })
+}
+
+function namespaceRow(namespace: string): NamespaceRow {
+  return namespace === '' ? {} : jsonOfBytes('namespace', keyBytes(namespace))
 }

@@ -17,12 +17,12 @@ t.test('each namespace has its own locks, semaphores and elections', async t => 
   const second = team.lock('import', { wait: '1m' })
 
   const shown = async (namespace: string): Promise<string[]> =>
-    (await loadQueues(reader, namespace)).map(
+    (await loadQueues(reader, [namespace])).map(
       ({ kind, name, holders, waiting }) => `${kind} ${name} ${holders.length} ${waiting.length}`
     )
   t.same(await shown(''), ['lock nightly 1 0'])
   t.same(await shown('team-b/'), [])
-  t.match(await loadQueues(reader, ''), [{ holders: [{ client: 'stretto-js', host: hostname(), pid: process.pid }] }])
+  t.match(await loadQueues(reader, ['']), [{ holders: [{ client: 'stretto-js', host: hostname(), pid: process.pid }] }])
   while ((await team.count({ prefix: '\0lock' })) < 2);
   t.same(await shown('team-a/'), ['lock import 1 1', 'semaphore api 1 0'])
   for (const each of held) await each.release()
@@ -39,4 +39,7 @@ t.test('each namespace has its own locks, semaphores and elections', async t => 
     [`lock crowded 1 ${queuesMax}`, 'lock last 1 0'],
     'neither another kind nor a long queue hides a lock'
   )
+  const ttl = t.capture(reader.leases, 'ttl', async () => null)
+  await loadQueues(reader, ['team-a/', 'team-a/'])
+  t.equal(ttl.calls.length, 100, 'all namespaces share one limit for the requests of remaining times')
 })
