@@ -459,8 +459,9 @@ t.test('after the distance has grown, calls gather only if they exceed the windo
 })
 
 /** Has an answer for 32 calls after 800 ms, of which the path takes none, and a further call in its queue. */
-function busyFlow(waitMsMax: number): FlowControl {
-  const flow = new FlowControl('calls', true, { waitMsMax: () => waitMsMax, onRefused() {} })
+function busyFlow(waitMsMax: number, limitEndsAt = Infinity): FlowControl {
+  const limit = { waitMsMax: (at: number) => (at <= limitEndsAt ? waitMsMax : Infinity), onRefused() {} }
+  const flow = new FlowControl('calls', true, limit)
   for (const [count, sentAt, answeredAt] of [
     [1, 0, 0],
     [32, 0, 800]
@@ -479,6 +480,11 @@ t.test('a limit on the wait refuses older calls, and shrinks the window to what 
   const refusals = [599, 600].map(calledAt => busyFlow(200).refuseQueued(5_000, calledAt, 800)?.code)
   t.strictSame(refusals, ['OVERLOADED', undefined])
   t.strictSame([busyFlow(200).available / cost, busyFlow(Infinity).available / cost], [8, 32])
+})
+
+t.test('a call that has arrived under a limit is refused, even if that has ended during a long answer', async t => {
+  const refusals = [300, 301].map(calledAt => busyFlow(200, 300).refuseQueued(5_000, calledAt, 800)?.code)
+  t.strictSame(refusals, ['OVERLOADED', undefined])
 })
 
 t.test('costly calls travel a quarter of the window at a time, without waiting for each other', async t => {
