@@ -4,7 +4,6 @@ import { faultNames } from '../../lib/sim/faults/schedule.ts'
 import { runSeed } from '../../lib/sim/run.ts'
 import { KvWorkload } from '../../lib/sim/workload/kv.ts'
 import type { CallListener, WorkloadParts } from '../../lib/sim/workload/workload.ts'
-import { QuotaWriters } from '../helpers/sim/quota-writers.ts'
 
 const scale = Number(process.env['SIM_SCALE'] ?? 1)
 t.setTimeout(600_000 + scale * 120_000)
@@ -14,8 +13,7 @@ t.test('under all faults, exactly the writes that exceed a quota are refused', a
   const listener: CallListener = process => (_, answer) => {
     if (process >= 600 && process < 610) answers.set(answer, (answers.get(answer) ?? 0) + 1)
   }
-  const workload = (parts: WorkloadParts): KvWorkload =>
-    new KvWorkload({ ...parts, listener }, { addCallers: shared => new QuotaWriters(shared, 2) })
+  const workload = (parts: WorkloadParts): KvWorkload => new KvWorkload({ ...parts, listener }, { quotaWriters: 2 })
   for (let seed = 1; seed <= 3 * scale; seed++) {
     const shape = { seed, nodes: 3, clients: 1, faults: faultNames, durationMs: 10_000 } as const
     const { violation } = await runSeed({ ...shape, workload })

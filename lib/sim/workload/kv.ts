@@ -6,10 +6,12 @@ import { check } from '../oracle/violation.ts'
 import { CallerGroup, connectCaller } from './caller-group.ts'
 
 import { counters, KvCounters } from './counters.ts'
+import { EtcdCallers } from './etcd-callers.ts'
 import { HistoryReaders } from './history-reads.ts'
 import { holdersMax, KvLeases } from './leases.ts'
 import { contendersMax, KvLocks } from './locks.ts'
 import { Observations, pairedKeys } from './observations.ts'
+import { KvQuotas } from './quotas.ts'
 import { KvRegisters, registers } from './registers.ts'
 import { KvTransactions } from './transactions.ts'
 import { WatchedWrites } from './watched-writes.ts'
@@ -68,21 +70,10 @@ export interface KvWorkloadOptions {
   readonly watchers?: number
   /** Number of lease holders; 0 for runs with machine version 1, which has no leases. */
   readonly holders?: number
-  /** Creates further clients, whose calls are checked together with all others. */
-  readonly addCallers?: (shared: SharedParts) => AddedCallers
-}
-
-export interface SharedParts {
-  readonly parts: WorkloadParts
-  readonly calls: CallTracker
-  readonly registers: KvRegisters
-  readonly store: OracleStore
-}
-
-export interface AddedCallers {
-  readonly group: Callers
-  /** Called after the cluster has recovered, when no client writes. */
-  checkFinalState?(store: Client, process: number): Promise<void>
+  /** Number of additional clients that speak etcd's API; default 0. */
+  readonly etcdCallers?: number
+  /** Number of additional clients that write below quotas; default 0. */
+  readonly quotaWriters?: number
 }
 
 export const registersMax = registers.length
@@ -92,7 +83,6 @@ const servedMsMax = 10_000
 const retryMs = 100
 
 type Store = Client
-type Callers = Pick<CallerGroup<never>, 'callers' | 'start' | 'stop'>
 
 /** A process with its client. */
 interface Process {
@@ -120,8 +110,8 @@ export class KvWorkload implements Workload {
   readonly #historyReaders: HistoryReaders
   readonly #watchers: KvWatchers
   readonly #leases: KvLeases
-  readonly #added: AddedCallers | undefined
-  readonly #groups: readonly Callers[]
+  readonly #quotas: KvQuotas
+  readonly #groups: readonly Pick<CallerGroup<never>, 'callers' | 'start' | 'stop'>[]
   #stopped = false
   #finalReads = 0
 
@@ -132,7 +122,8 @@ export class KvWorkload implements Workload {
       restMs = restMsDefault,
       watchers = watchersMax,
       holders = holdersMax,
-      addCallers
+      etcdCallers = 0,
+      quotaWriters = 0
     } = shape
     this.#parts = parts
     this.#keys = keys
@@ -151,13 +142,14 @@ export class KvWorkload implements Workload {
     this.#historyReaders = new HistoryReaders(cluster, calls, observations, store)
     this.#watchers = new KvWatchers(parts, calls, store, () => observations.revision, watchers)
     this.#leases = new KvLeases(parts, calls, store.leases, holders)
-    this.#added = addCallers?.({ parts, calls, registers: this.#registers, store })
+    this.#quotas = new KvQuotas(parts, calls, store.quotas, quotaWriters)
     this.#groups = [
       this.#leases.group,
       new KvLocks(parts, calls, this.#kinds.has('lock') ? contendersMax : 0).group,
       new KvLargeValues(parts, calls, observations, this.#kinds.has('put-large')).group,
       new WatchedWrites(parts, calls, watchers > 0 && this.#kinds.has('put-watched')).group,
-      ...(this.#added === undefined ? [] : [this.#added.group])
+      new EtcdCallers(parts, calls, this.#registers, etcdCallers).group,
+      this.#quotas.group
     ]
     const besides = [this.#watchers, ...this.#groups].flatMap(({ callers }) => callers)
     this.hosts = [...this.#callers, ...besides].map(({ host }) => host)
@@ -199,7 +191,7 @@ export class KvWorkload implements Workload {
     }
     await this.#watchers.awaitCaughtUp(caller, this.#observations.revision)
     await this.#leases.awaitExpiry(caller)
-    await this.#added?.checkFinalState?.(store, caller.process)
+    await this.#quotas.checkUse(store, caller.process)
     await store.close()
   }
 

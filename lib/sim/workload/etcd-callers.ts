@@ -1,33 +1,32 @@
-// Clients of etcd's API for the built-in workload: they call its services with encoded messages, and their reads and
+// Clients of etcd's API in the built-in workload: they call its services with encoded messages, and their reads and
 // writes of registers belong to the same history as those of all others.
-import { assert } from '../../../lib/base/assert.ts'
-import { StrettoError } from '../../../lib/base/errors/errors.ts'
-import { Client } from '../../../lib/client/kv-client.ts'
-import type { Entry } from '../../../lib/client/results.ts'
-import type { EtcdMethods } from '../../../lib/etcd/endpoint.ts'
-import { grpcCode, toEtcdError } from '../../../lib/etcd/errors.ts'
-import type { NodeFacts } from '../../../lib/etcd/node-view.ts'
-import { kvService } from '../../../lib/etcd/services/kv-service.ts'
-import { RangeAdmission } from '../../../lib/etcd/store/range-admission.ts'
-import { grpcPrefixBytes } from '../../../lib/etcd/wire/grpc-frames.ts'
-import * as messages from '../../../lib/etcd/wire/messages.ts'
-import type { ProtobufMessage } from '../../../lib/etcd/wire/protobuf.ts'
-import type { SimCluster } from '../../../lib/sim/cluster.ts'
-import { CallerGroup } from '../../../lib/sim/workload/caller-group.ts'
-import type { AddedCallers, SharedParts } from '../../../lib/sim/workload/kv.ts'
-import { type KvRegisters, type RegisterStore, registers } from '../../../lib/sim/workload/registers.ts'
-import type { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
+import { assert } from '../../base/assert.ts'
+import { StrettoError } from '../../base/errors/errors.ts'
+import { Client } from '../../client/kv-client.ts'
+import type { Entry } from '../../client/results.ts'
+import type { EtcdMethods } from '../../etcd/endpoint.ts'
+import { grpcCode, toEtcdError } from '../../etcd/errors.ts'
+import type { NodeFacts } from '../../etcd/node-view.ts'
+import { kvService } from '../../etcd/services/kv-service.ts'
+import { RangeAdmission } from '../../etcd/store/range-admission.ts'
+import { grpcPrefixBytes } from '../../etcd/wire/grpc-frames.ts'
+import * as messages from '../../etcd/wire/messages.ts'
+import type { ProtobufMessage } from '../../etcd/wire/protobuf.ts'
+import type { SimCluster } from '../cluster.ts'
+import { CallerGroup } from './caller-group.ts'
+import { type KvRegisters, type RegisterStore, registers } from './registers.ts'
+import { type CallTracker, type SimulatedCaller, type WorkloadParts } from './workload.ts'
 
 const restMsMax = 60
 /** A comparison for an equal mod revision, in the enum values of etcd's protocol. */
 const modRevisionIs = { result: 0, target: 2 } as const
 
-/** Clients that use the registers through etcd's API. */
-export class EtcdCallers implements AddedCallers {
+/** The part of the built-in workload that uses etcd's API. */
+export class EtcdCallers {
   readonly group: CallerGroup<EtcdStore>
   readonly #registers: KvRegisters
 
-  constructor({ parts, calls, registers: history }: SharedParts, count: number) {
+  constructor(parts: WorkloadParts, calls: CallTracker, history: KvRegisters, count: number) {
     this.#registers = history
     this.group = new CallerGroup(parts, calls, {
       first: 500,

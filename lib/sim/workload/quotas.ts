@@ -1,10 +1,9 @@
-// Clients for the built-in workload that write below a prefix with quotas, which change all the time.
-import type { Client } from '../../../lib/client/kv-client.ts'
-import type { OracleQuotas } from '../../../lib/sim/oracle/quotas.ts'
-import { check } from '../../../lib/sim/oracle/violation.ts'
-import { CallerGroup, connectCaller } from '../../../lib/sim/workload/caller-group.ts'
-import type { AddedCallers, SharedParts } from '../../../lib/sim/workload/kv.ts'
-import type { CallTracker, SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
+// Clients of the built-in workload that write below a prefix with quotas, which change all the time.
+import type { Client } from '../../client/kv-client.ts'
+import type { OracleQuotas } from '../oracle/quotas.ts'
+import { check } from '../oracle/violation.ts'
+import { CallerGroup, connectCaller } from './caller-group.ts'
+import type { CallTracker, SimulatedCaller, WorkloadParts } from './workload.ts'
 
 const prefixes = ['q/', 'q/1'] as const
 const keysMax = 20
@@ -12,20 +11,21 @@ const lengthMax = 12
 const restMsMax = 60
 
 /** The oracle store says which writes fit: here, only the use that the cluster reports is compared. */
-export class QuotaWriters implements AddedCallers {
+export class KvQuotas {
   readonly group: CallerGroup<Client>
   readonly #calls: CallTracker
   readonly #oracle: OracleQuotas
 
-  constructor({ parts, calls, store }: SharedParts, count: number) {
+  constructor(parts: WorkloadParts, calls: CallTracker, oracle: OracleQuotas, count: number) {
     this.#calls = calls
-    this.#oracle = store.quotas
+    this.#oracle = oracle
     const round = (caller: SimulatedCaller, db: Client): Promise<void> => this.#round(caller, db)
     this.group = new CallerGroup(parts, calls, { first: 600, count, restMsMax, connect: connectCaller, round })
   }
 
-  /** Checks the use of the quotas. */
-  async checkFinalState(store: Client, process: number): Promise<void> {
+  /** Checks the use of the quotas. Call it after the cluster has recovered, when no client writes. */
+  async checkUse(store: Client, process: number): Promise<void> {
+    if (this.group.callers.length === 0) return
     const quotas = await this.#calls.make(process, 'list quotas', () => store.quotas.list())
     const shown = quotas.map(({ prefix, bytes, keys }) => `${String(prefix)}: ${bytes} bytes, ${keys} keys`).toSorted()
     const expected = this.#oracle.states.map(({ prefix, bytes, keys }) => `${prefix}: ${bytes} bytes, ${keys} keys`)
