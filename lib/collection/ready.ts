@@ -8,7 +8,7 @@ import { readIndexStatuses } from '../client/store-requests.ts'
 import type { IndexStatus } from '../protocol/kv/indexes/inspection.ts'
 import { declarationOf, retryAfterFailureMs } from './definition/declaration.ts'
 import type { ParsedIndex } from './definition/parse-indexes.ts'
-import { backoffMs, waitFor } from './query/wait.ts'
+import { pollPauseMs, waitFor } from './query/wait.ts'
 import type { CollectionScope } from './scope/collection-scope.ts'
 
 export async function awaitIndexes(scope: CollectionScope, options: CallOptions = {}): Promise<void> {
@@ -33,7 +33,7 @@ export async function awaitIndexes(scope: CollectionScope, options: CallOptions 
       const indexes: readonly ParsedIndex[] = building ?? scope.indexes
       building = await waitFor(session.context, nextLimits(), isWanted => findBuilding(scope, indexes, isWanted))
       if (building.length === 0) return
-      await pause(session.context, { deadline: deadline ?? Infinity, signal: options.signal }, backoffMs(pauses))
+      await pause(session.context, { deadline: deadline ?? Infinity, signal: options.signal }, pollPauseMs(pauses))
     }
   } catch (cause) {
     if (building === null || !hasCode(cause, 'TIMED_OUT')) throw cause

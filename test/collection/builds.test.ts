@@ -104,6 +104,20 @@ collectionTest(t, 'a short build fails no write', (t, world) =>
   })
 )
 
+for (const length of [5, 9])
+  collectionTest(t, `a query and \`ready\` end soon after a build of ${length} steps`, (t, world) =>
+    withSlowBuild(world, length, async () => {
+      const { db, sim } = world
+      const { indexes } = sim.cluster.nodes[0]!.machine as unknown as KvMachine
+      const begunAt = sim.now
+      const timeOf = (wait: Promise<unknown>) => wait.then(() => sim.now - begunAt)
+      const waits = [accountsOf(db).ready(), accountsOf(db).by.email.count()].map(timeOf)
+      while (indexes.all[0]!.state === 'building') await world.sleep(1)
+      const buildMs = sim.now - begunAt
+      for (const ms of await Promise.all(waits)) t.ok(ms < 1.2 * buildMs, `${ms} ms for a build of ${buildMs} ms`)
+    })
+  )
+
 const patient = { timeout: '1m' } as const
 
 collectionTest(t, 'a write waits for a build that ends within its own time, and stores no duplicate', (t, world) =>

@@ -1,5 +1,4 @@
 // Waits that end like any call of a client: at a deadline, by a signal, or when the client closes.
-import { doubledPauseMs } from '../../base/backoff.ts'
 import type { StrettoError } from '../../base/errors/errors.ts'
 import { LocalWait, type WaitLimits } from '../../client/connection/local-wait.ts'
 import type { ClientContext } from '../../client/connection/requests.ts'
@@ -19,7 +18,7 @@ export function waitFor<T>(
   return ended
 }
 
-/** The pause before a query is sent again, after this many pauses. */
-export function backoffMs(pauses: number): number {
-  return doubledPauseMs(pauses, 5, 250)
+/** The pause before a build is asked for again. It grows by an eighth, so a caller waits only that much too long. */
+export function pollPauseMs(earlierPauses: number): number {
+  return Math.min(250, 5 * 1.125 ** earlierPauses)
 }
