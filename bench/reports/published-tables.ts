@@ -1,7 +1,7 @@
 // The tables of the performance page. Their rounds are fixed here, so that nobody measures until a result looks good.
 // Each number is even, so all systems go first equally often. With six, a lone caller runs twice in each instance.
 // Turns and warm-up are those that docs/internals/benchmarks.md describes.
-import { costMetric, type Metric } from '../runner/metric.ts'
+import { costMetric, type Metric, timeMetric } from '../runner/metric.ts'
 
 export interface PublishedRun {
   /** The arguments after `--workloads`. */
@@ -87,7 +87,10 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
     ...oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
     omitted: /^1 branch, 1 caller/
   },
-  build: oneRun('at-size --calls build-busy --peer postgres --rounds 4'),
+  build: {
+    ...oneRun('at-size --calls build-busy --peer postgres --rounds 4'),
+    secondMetric: timeMetric('p99Ms', 'p99 of writes')
+  },
   jobs: oneRun(`jobs --peer redis ${sixRounds}`)
 }
 
