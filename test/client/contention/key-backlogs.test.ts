@@ -1,13 +1,15 @@
 // Which calls share a backlog: those that compete for one key or range, and take about the same time.
 import { t } from 'tap'
-import { KeyBacklogs } from '../../../lib/client/contention/key-backlogs.ts'
+import type { BacklogPlace } from '../../../lib/base/backlog.ts'
+import type { Env } from '../../../lib/base/env.ts'
+import { KeyBacklog, KeyBacklogs } from '../../../lib/client/contention/key-backlogs.ts'
 import { Footprint, footprintOfKeys } from '../../../lib/protocol/kv/footprint.ts'
 import { VirtualTime } from '../../helpers/time/virtual-time.ts'
 import { Crowd, upTo } from './crowd.ts'
 
 /** Returns a function that adds a call, and gives the name and the length of its backlog. */
 function newClient() {
-  const [backlogs, scheduled] = [new KeyBacklogs(new VirtualTime().env('client')), new Footprint()]
+  const [backlogs, scheduled] = [new KeyBacklogs(new VirtualTime().env('client'), () => false), new Footprint()]
   return (writes: string[], { read = '', prefix = '', runMs = 10 } = {}): string => {
     const footprint = footprintOfKeys(writes)
     if (read) footprint.reads.keys.add(read)
@@ -39,6 +41,41 @@ t.test('calls share the backlog of a range only if they also write into it', asy
     ['a', 'b'].map(key => add([key], { prefix: 'settings/' })),
     ["'a' 1", "'b' 1"]
   )
+})
+
+/** Each millisecond, calls with a timeout of 1 s arrive, and every tenth millisecond serves `served` of them. */
+function rush({ arriving, served, isBusy }: { arriving: number; served: number; isBusy: boolean }) {
+  const clock = { now: 0 }
+  const env = { now: () => clock.now } as Env
+  const backlog = new KeyBacklog(env, 'hot', () => isBusy, { onEmpty() {} })
+  backlog.costMs = 0.1
+  let places: BacklogPlace[] = []
+  let overloadedAt = Infinity
+  for (; clock.now < 3_000; clock.now++) {
+    for (let left = arriving; left > 0; left--) {
+      const call = { timeoutMs: 1_000, deadline: clock.now + 1_000, shed() {} }
+      if (!backlog.refuses(call)) places.push(backlog.join(call))
+    }
+    for (const place of places) if (place.waiter.deadline <= clock.now) backlog.leave(place, 'expired')
+    places = places.filter(({ hasLeft }) => !hasLeft)
+    if (clock.now % 10 === 0) for (const place of places.slice(0, served)) backlog.leave(place, 'served')
+    if (backlog.isOverloaded) overloadedAt = Math.min(overloadedAt, clock.now)
+  }
+  return { isEarly: overloadedAt < 1_500, length: backlog.length }
+}
+
+t.test('only a busy client that is far behind takes its first expiry for an overload', async t => {
+  const isEarly = (arriving: number, served: number, isBusy: boolean) => rush({ arriving, served, isBusy }).isEarly
+  t.strictSame([isEarly(3, 1, true), isEarly(3, 1, false)], [true, false])
+  t.notOk(isEarly(1, 1, true), 'a thousand waiting calls do not swamp it')
+  t.ok(rush({ arriving: 3, served: 1, isBusy: false }).length < 100, 'the others get their overload later')
+  const backlog = new KeyBacklog({ now: () => 0 } as Env, 'hot', () => true, { onEmpty() {} })
+  for (const _ of upTo(3_000)) backlog.join({ timeoutMs: 1_000, deadline: 1_000, shed() {} })
+  t.strictSame([backlog.isSwamped(999), backlog.isSwamped(1_000)], [true, false])
+})
+
+t.test('an overloaded backlog of a busy client accepts enough cheap calls for two pipelines', async t => {
+  t.equal(rush({ arriving: 3, served: 1, isBusy: true }).length, 256)
 })
 
 t.test('behind full pipelines, `update` waits without a first run', async t => {
