@@ -1,4 +1,5 @@
 // Real connections of a client, on which a test causes the faults that a kill causes only by chance.
+import { concatBytes } from '../../../lib/base/bytes.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet } from '../../../lib/network/net.ts'
 import { clientFrameKind, framesOf } from '../../../lib/protocol/client.ts'
 import { clientNet } from './single-node-client.ts'
@@ -7,16 +8,9 @@ import { clientNet } from './single-node-client.ts'
 export class FaultyLinks implements ClientNet {
   /** While this is true, a link closes instead of delivering the result of a write. */
   losesResults = false
+  /** Exchanges the first two writes of the next message that has several, and then becomes false. */
+  swapsNextWrites = false
   readonly #net = clientNet()
-  #onHold: (() => void) | null = null
-  #sendHeld: (() => void) | null = null
-
-  /** Holds the next message with a write until another one has been sent. Resolves when it is held. */
-  holdNextWrite(): Promise<void> {
-    return new Promise(resolve => {
-      this.#onHold = resolve
-    })
-  }
 
   dial(address: string, handler: ClientLinkHandler): ClientLink {
     const link = this.#net.dial(address, {
@@ -32,16 +26,11 @@ export class FaultyLinks implements ClientNet {
   }
 
   #send(link: ClientLink, bytes: Uint8Array): void {
-    if (!hasFrame(bytes, clientFrameKind.command)) return link.send(bytes)
-    if (this.#onHold === null) {
-      link.send(bytes)
-      this.#sendHeld?.()
-      this.#sendHeld = null
-    } else {
-      this.#sendHeld = () => link.send(bytes)
-      this.#onHold()
-      this.#onHold = null
-    }
+    const frames = framesOf(bytes)!
+    const [first, second] = [...frames.keys()].filter(at => frames[at]![4] === clientFrameKind.command)
+    if (!this.swapsNextWrites || second === undefined) return link.send(bytes)
+    this.swapsNextWrites = false
+    link.send(concatBytes(frames.with(first!, frames[second]!).with(second, frames[first!]!)))
   }
 }
 

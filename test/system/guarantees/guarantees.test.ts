@@ -10,7 +10,7 @@ import { readMetadata, slotBytesMax } from '../../../lib/storage/log/metadata/fo
 import { FaultyLinks } from '../../helpers/client/faulty-links.ts'
 import { Load } from '../../helpers/cluster/checked-load.ts'
 import { RealCluster } from '../../helpers/cluster/real-cluster.ts'
-import { awaited, until } from '../../helpers/time/awaited.ts'
+import { until } from '../../helpers/time/awaited.ts'
 import { scenario as loseLogEnd } from '../../sim/scenarios/corruption/corrupt-node-votes-by-acknowledged-id.ts'
 import { scenario as failPower } from '../../sim/scenarios/storage/acknowledged-write-survives-power-failure.ts'
 
@@ -71,9 +71,9 @@ t.test('three processes', async t => {
   })
 
   await t.test('Writes of one client take effect in call order, even without `await` between them', async t => {
-    const held = links.holdNextWrite()
-    const overtaken = unlucky.put('order', 'first')
-    await awaited('the first write to be held', held)
+    links.swapsNextWrites = true
+    // Its own timeout gives it a frame of its own, which leaves in one message with the next one.
+    const overtaken = unlucky.put('order', 'first', { timeout: '2m' })
     const later = Array.from({ length: 500 }, (_, number) => unlucky.put('order', String(number)))
     const revisions = (await Promise.all([overtaken, ...later])).map(({ revision }) => revision)
     t.strictSame(
@@ -81,6 +81,7 @@ t.test('three processes', async t => {
       revisions.toSorted((a, b) => a - b)
     )
     t.equal((await db.get('order', patient))?.value, '499')
+    t.equal(links.swapsNextWrites, false, 'later writes have overtaken the first one')
   })
 
   await t.test('A node that has lost data it had acknowledged does not become leader, and reports it', async t => {
