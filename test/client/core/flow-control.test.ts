@@ -466,7 +466,7 @@ function busyFlow(waitMsMax: number, limitEndsAt = Infinity): FlowControl {
     [1, 0, 0],
     [32, 0, 800]
   ] as const) {
-    const calls = { cost: count * cost, sentAt, costInFlight: 0 }
+    const calls = { cost: count * cost, sentAt, costInFlight: 0, calls: { length: count } }
     flow.queued(calls.cost)
     flow.sent(calls, sentAt)
     flow.answered(calls, answeredAt, 1)
@@ -479,7 +479,29 @@ function busyFlow(waitMsMax: number, limitEndsAt = Infinity): FlowControl {
 t.test('a limit on the wait refuses older calls, and shrinks the window to what is answered within it', async t => {
   const refusals = [599, 600].map(calledAt => busyFlow(200).refuseQueued(5_000, calledAt, 800)?.code)
   t.strictSame(refusals, ['OVERLOADED', undefined])
-  t.strictSame([busyFlow(200).available / cost, busyFlow(Infinity).available / cost], [8, 32])
+  t.strictSame([busyFlow(200).available / cost, busyFlow(Infinity).available / cost], [7, 32])
+})
+
+t.test('a limit on the wait keeps the window small only if the calls themselves make the answers late', async t => {
+  /** Sends 30 whole windows, after a first answer that took no time. Returns the sizes of the last ten. */
+  const lastWindows = (commitMs: number, callMs: number): number[] => {
+    const flow = busyFlow(200)
+    let now = 800
+    return Array.from({ length: 30 }, () => {
+      const length = Math.ceil(flow.available / cost)
+      const calls = { cost: length * cost, sentAt: now, costInFlight: 0, calls: { length } }
+      flow.queued(calls.cost)
+      flow.sent(calls, now)
+      now += commitMs + length * callMs
+      flow.answered(calls, now, 32 / length)
+      flow.ended(calls.cost)
+      return length
+    }).slice(-10)
+  }
+  for (const commitMs of [220, 400])
+    t.ok(Math.min(...lastWindows(commitMs, 0)) >= 32, `all calls share a commit that now takes ${commitMs} ms`)
+  t.ok(Math.max(...lastWindows(0, 25)) <= 8, 'calls of 25 ms')
+  t.ok(Math.max(...lastWindows(0, 300)) <= 2, 'calls of 300 ms')
 })
 
 t.test('a call that has arrived under a limit is refused, even if that has ended during a long answer', async t => {
