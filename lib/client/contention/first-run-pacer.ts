@@ -13,6 +13,8 @@ const sliceMs = 25
 
 /** The pace of one client's first runs. */
 export class FirstRunPacer {
+  /** Resolves when the latest pipeline has sent its commits; null afterwards. */
+  pipelineSent: Promise<void> | null = null
   readonly #session: SessionClient
   /** How many runs have got each key in one tick, and what their groups wait for. */
   #readers = { tick: -1, counts: new Map<string, number>(), groups: [] as Promise<void>[] }
@@ -35,6 +37,15 @@ export class FirstRunPacer {
       ahead = Math.max(ahead, count)
     }
     return ahead < groupSize ? null : (groups[Math.floor(ahead / groupSize)] ??= this.#addGroup())
+  }
+
+  /** A pipeline has a limited time for its runs, so stopped runs go on after those, while its commits travel. */
+  onPipeline(runs: Promise<void>): void {
+    const sent = runs.then(async () => {
+      await new Promise<void>(resolve => this.#session.context.env.defer(resolve))
+      if (this.pipelineSent === sent) this.pipelineSent = null
+    })
+    this.pipelineSent = sent
   }
 
   #addGroup(): Promise<void> {

@@ -99,3 +99,11 @@ t.test('a stopped read that a failed function has left behind ends with its call
   await offer([...together(60), timeout / 4], id => wrapped(id < 60 ? sell : fail))
   t.ok((await crowd.timed(Promise.all(reads))) < timeout / 10)
 })
+
+t.test('the first runs of a burst do not use up the time of its pipelines', async t => {
+  const { wrapped, sell, offer } = await start(20)
+  const commits = await offer(together(300), () => wrapped(sell, 10 * timeout))
+  const rounds = new Set(commits.map(Math.round)).size
+  t.equal(commits.length, 300)
+  t.ok(rounds <= 26, `${rounds} rounds, each of which has time for 13 runs`)
+})
