@@ -34,3 +34,14 @@ for (const kind of ['defined', 'deterministic'] as const)
           return {}
         })(seed)
       })
+
+t.test('a burst of cheap commands shares one commit, also in a deterministic machine', async t => {
+  await onTestbed({ roundTripMs: 80 }, async testbed => {
+    const { command } = await (await startWorkingMachine(testbed, 'deterministic'))('A')
+    await command(0)
+    const begunAt = testbed.now
+    await concurrently(100, () => command(0))
+    t.ok(testbed.now - begunAt < 160, `it has taken ${testbed.now - begunAt} ms`)
+    return {}
+  })(seed)
+})

@@ -17,10 +17,11 @@ const lateError = new StrettoError('TIMED_OUT', 'the node has more queries than 
 
 /** Runs queries in turns, and cancels the late ones. */
 export class QueryQueue {
+  /** The average time of a query, or of one turn of a list. */
+  runMs = 0
   readonly #env: Env
   readonly #turns: DeferredCallbacks
   readonly #late: LateRequests
-  #runMs = 0
 
   constructor(env: Env) {
     this.#env = env
@@ -33,14 +34,14 @@ export class QueryQueue {
    * @param run - Must refuse its queries if it gets an error.
    */
   add(limit: RequestProgress | null, run: (late: Error | null) => void): void {
-    const leave = limit !== null && this.#runMs >= costlyMs ? this.#late.join(limit.timeoutMs, limit.deadline) : null
+    const leave = limit !== null && this.runMs >= costlyMs ? this.#late.join(limit.timeoutMs, limit.deadline) : null
     this.#turns.call(() => {
       const begunAt = this.#env.now()
       const isLate = limit !== null && this.#late.cancels(limit, begunAt)
       run(isLate ? lateError : null)
       if (!isLate) {
-        this.#runMs += (this.#env.now() - begunAt - this.#runMs) * newestWeight
-        this.#late.onExecuted(1, this.#runMs)
+        this.runMs += (this.#env.now() - begunAt - this.runMs) * newestWeight
+        this.#late.onExecuted(1, this.runMs)
       }
       leave?.(!isLate)
     })
