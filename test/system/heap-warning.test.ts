@@ -36,9 +36,13 @@ for (const mebibytes of [55, 1, 1, 1, 1, 1]) {
   steps.push(await measureAfter('full'))
 }
 kept.length = 0
+await measureAfter('full')
+await propose(57, true)
+const again = await measureAfter('full')
+kept.length = 0
 const { length } = await node.query(Uint8Array.of(0x92, 2, 0x91, 22))
 await node.stop()
-console.log(JSON.stringify({ steps, length }))`
+console.log(JSON.stringify({ steps, again, length }))`
 
 interface Step {
   readonly live: number
@@ -49,13 +53,18 @@ interface Step {
 t.test('a node warns at each tenth from half of its heap on, and encodes an answer outside of it', async t => {
   const flags = ['--max-old-space-size=128', '--expose-gc', '--no-memory-reducer', '--input-type=module']
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, '--eval', program, t.testdir({})])
-  const { steps, length } = JSON.parse(stdout) as { steps: [Step, Step, Step, ...Step[]]; length: number }
+  const { steps, again, length } = JSON.parse(stdout) as {
+    steps: [Step, Step, Step, ...Step[]]
+    again: Step
+    length: number
+  }
   const [garbage, scavenged, grown] = steps
   t.strictSame([garbage.limit, garbage.live < 64, garbage.warnings], [128, true, []], 'garbage does not count')
   t.equal(scavenged.live, garbage.live, 'only a full collection shows what is garbage')
   t.ok(grown.live > 64, `${grown.live} MiB`)
   t.match(grown.warnings[0], /^the heap holds \d+ MiB of 128 MiB, .*--max-old-space-size/)
   t.ok(steps.at(-1)!.warnings.length <= grown.warnings.length + 1, '5 MiB more pass one tenth at most')
+  t.strictSame(again.warnings, steps.at(-1)!.warnings, 'a level that returns, as with each save, is announced once')
   t.ok(length > 2 ** 24, 'its items alone would need 300 MiB')
 })
 
