@@ -95,9 +95,11 @@ async function measure() {
   return { live, warnings: warnings.splice(0).filter(line => /heap|memory/.test(line)) }
 }
 const steps = []
-for (const calls of [140, 280]) {
+// A node repeats no line within a minute, so the second backlog passes other sizes than the first one.
+for (const [extra, calls] of [[0, 140], [5, 285]]) {
   let bringUp
   receiver.up = new Promise(resolve => (bringUp = resolve))
+  await jsonClient(node).propose(extra)
   for (let part = 0; part < 14; part++) await jsonClient(node).propose(10)
   steps.push(await measure())
   bringUp()
