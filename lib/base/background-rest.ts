@@ -6,6 +6,6 @@ const idleFactor = 1.5
 const busyFactor = 7
 
 /** The rest ends after `idleMs` of idle time, or after `ms` in all, which is at most `msMax`. */
-export function restAfter(workMs: number, msMax: number): { readonly idleMs: number; readonly ms: number } {
+export function backgroundRestOf(workMs: number, msMax: number): { readonly idleMs: number; readonly ms: number } {
   return { idleMs: idleFactor * workMs, ms: Math.min(busyFactor * workMs, msMax) }
 }
