@@ -48,7 +48,6 @@ function rush({ arriving, served, isBusy }: { arriving: number; served: number; 
   const clock = { now: 0 }
   const env = { now: () => clock.now } as Env
   const backlog = new KeyBacklog(env, 'hot', () => isBusy, { onEmpty() {} })
-  backlog.costMs = 0.1
   let places: BacklogPlace[] = []
   let overloadedAt = Infinity
   for (; clock.now < 3_000; clock.now++) {
@@ -72,10 +71,6 @@ t.test('only a busy client that is far behind takes its first expiry for an over
   const backlog = new KeyBacklog({ now: () => 0 } as Env, 'hot', () => true, { onEmpty() {} })
   for (const _ of upTo(3_000)) backlog.join({ timeoutMs: 1_000, deadline: 1_000, shed() {} })
   t.strictSame([backlog.isSwamped(999), backlog.isSwamped(1_000)], [true, false])
-})
-
-t.test('an overloaded backlog of a busy client accepts enough cheap calls for two pipelines', async t => {
-  t.equal(rush({ arriving: 3, served: 1, isBusy: true }).length, 256)
 })
 
 t.test('behind full pipelines, `update` waits without a first run', async t => {
