@@ -92,6 +92,8 @@ async function restartUntilBackedUp(history: BackupHistory, silence: number): Pr
     check(run <= silence + 1, invariant, () => `${run} short runs after a move have not reached the backup`)
     current.crash()
     await history.pass(shared.pace.headMs + random.below(2_000))
+    // The head of a run can still be on its way when that is killed.
+    if (await hasWrittenHead(history, current.nodes[0]!)) break
     current.nodes = [cloneNode(history)]
     await runBriefly(history, current)
   }
