@@ -140,7 +140,8 @@ export class World {
   /** The cases in which the manual says that a loop continues from the history. */
   #needsHistory(kind: string | undefined): boolean {
     const { crowd, size } = this.#setting
-    const isParked = crowd?.kind === 'range' && size.count * size.bytes > rangeAheadBytes
+    // A crowd of ranges takes the places of the client, and any other one the memory that a node keeps for readers.
+    const isParked = crowd !== null && size.count * size.bytes > rangeAheadBytes
     return kind === 'index range' || (kind === 'range' && (isParked || this.#faults.includes('reset')))
   }
 
