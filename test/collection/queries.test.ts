@@ -131,7 +131,7 @@ collectionTest(t, 'a query waits for a build, and its error shows the progress',
     fate: 'not-applied',
     message: /visited 1234 keys/
   })
-  t.ok(world.queries.length > 8 && world.queries.length < 16, `${world.queries.length} queries`)
+  t.ok(world.queries.length > 30 && world.queries.length < 38, `${world.queries.length} queries`)
   const range = by.state.range()
   const next = range.next()
   await world.sleep(100)
