@@ -51,8 +51,11 @@ export function fromJson<T extends object>(message: ProtobufMessage<T>, json: un
   return value as T
 }
 
+/** A range needs the same few names for each of its entries. */
+const jsonNames: Record<string, string> = {}
+
 function jsonNameOf(name: string, { jsonName }: Field<unknown>): string {
-  return jsonName ?? name.replaceAll(/[A-Z]/g, letter => `_${letter.toLowerCase()}`)
+  return jsonName ?? (jsonNames[name] ??= name.replaceAll(/[A-Z]/g, letter => `_${letter.toLowerCase()}`))
 }
 
 function plain(name: string): string {
