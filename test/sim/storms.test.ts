@@ -1,6 +1,7 @@
 // A machine of either kind ends a retry storm, and loses no call of a burst that fits into its timeout.
 import { t } from 'tap'
 import { freshSeeds } from '../helpers/seeds.ts'
+import { floods } from '../tools/scoreboard/scenarios/floods.ts'
 import { storms } from '../tools/scoreboard/scenarios/storms.ts'
 import { concurrently } from '../tools/scoreboard/testbed/load.ts'
 import { onTestbed } from '../tools/scoreboard/testbed/testbed.ts'
@@ -44,4 +45,10 @@ t.test('a burst of cheap commands shares one commit, also in a deterministic mac
     t.ok(testbed.now - begunAt < 160, `it has taken ${testbed.now - begunAt} ms`)
     return {}
   })(seed)
+})
+
+t.test('when cheap commands turn costly, calls succeed again as soon as the log is executed', async t => {
+  const figures = await floods['deterministic-overload-by-160-callers']!(seed)
+  const { value, ideal } = figures['costly: calls a second']!
+  t.ok(value >= 0.8 * ideal!, `${value} of ${ideal} calls a second succeed`)
 })
