@@ -38,7 +38,9 @@ for (const kind of ['defined', 'deterministic'] as const)
 
 t.test('a burst of cheap commands shares one commit, also in a deterministic machine', async t => {
   await onTestbed({ roundTripMs: 80 }, async testbed => {
-    const { command } = await (await startWorkingMachine(testbed, 'deterministic'))('A')
+    const { command, query } = await (await startWorkingMachine(testbed, 'deterministic'))('A')
+    // A costly query that has ended says nothing about the commands.
+    await query(5)
     await command(0)
     const begunAt = testbed.now
     await concurrently(100, () => command(0))

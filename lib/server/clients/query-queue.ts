@@ -17,11 +17,11 @@ const lateError = new StrettoError('TIMED_OUT', 'the node has more queries than 
 
 /** Runs queries in turns, and cancels the late ones. */
 export class QueryQueue {
-  /** The average time of a query, or of one turn of a list. */
-  runMs = 0
   readonly #env: Env
   readonly #turns: DeferredCallbacks
   readonly #late: LateRequests
+  #runMs = 0
+  #length = 0
 
   constructor(env: Env) {
     this.#env = env
@@ -29,19 +29,26 @@ export class QueryQueue {
     this.#late = new LateRequests(env)
   }
 
+  /** The average time of a query, or of one turn of a list; 0 while none waits or runs. */
+  get runMs(): number {
+    return this.#length === 0 ? 0 : this.#runMs
+  }
+
   /**
    * @param limit - Null if it is unknown how long the caller waits.
    * @param run - Must refuse its queries if it gets an error.
    */
   add(limit: RequestProgress | null, run: (late: Error | null) => void): void {
-    const leave = limit !== null && this.runMs >= costlyMs ? this.#late.join(limit.timeoutMs, limit.deadline) : null
+    const leave = limit !== null && this.#runMs >= costlyMs ? this.#late.join(limit.timeoutMs, limit.deadline) : null
+    this.#length++
     this.#turns.call(() => {
       const begunAt = this.#env.now()
       const isLate = limit !== null && this.#late.cancels(limit, begunAt)
       run(isLate ? lateError : null)
+      this.#length--
       if (!isLate) {
-        this.runMs += (this.#env.now() - begunAt - this.runMs) * newestWeight
-        this.#late.onExecuted(1, this.runMs)
+        this.#runMs += (this.#env.now() - begunAt - this.#runMs) * newestWeight
+        this.#late.onExecuted(1, this.#runMs)
       }
       leave?.(!isLate)
     })
