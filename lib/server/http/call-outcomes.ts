@@ -24,6 +24,6 @@ export function observeOutcome(
     // A caller that leaves during its upload or download has not waited for the node.
     if (!response.headersSent) return void (request.complete && patience.onGivenUp(waitedMs))
     if (response.statusCode < 503) patience.onAnswered()
-    else if (waitedMs >= timedOutMs) patience.onTimedOut()
+    else if (waitedMs >= timedOutMs) patience.onTimedOut(waitedMs)
   })
 }
