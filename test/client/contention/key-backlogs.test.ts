@@ -74,7 +74,8 @@ t.test('only a busy client that is far behind takes its first expiry for an over
   t.ok(rush({ arriving: 3, served: 1, isBusy: false }).length < 100, 'the others get their overload later')
   const backlog = new KeyBacklog({ now: () => 0 } as Env, 'hot', { ...idle, isBusy: true }, { onEmpty() {} })
   for (const _ of upTo(3_000)) backlog.join({ timeoutMs: 1_000, deadline: 1_000, shed() {} })
-  t.strictSame([backlog.isSwamped(999), backlog.isSwamped(1_000)], [true, false])
+  t.strictSame([backlog.isSwamped(999, 1_000), backlog.isSwamped(1_000, 1_000)], [true, false])
+  t.notOk(backlog.isSwamped(0, 2_000), 'calls that arrive so slowly do not cause the slowness')
 })
 
 t.test('a crowd that is not served at all is an overload if the ticks are long, and otherwise an outage', async t => {
