@@ -84,6 +84,8 @@ t.test('a crowd that is not served at all is an overload if the ticks are long, 
   const outage = { isEarly: false, isOverloaded: false, length: 3_000 }
   t.strictSame(stalled(true, 10), outage)
   t.strictSame(stalled(false, 40), outage, 'the long ticks are over')
+  const few = rush({ arriving: 1, served: 0, isBusy: true, tickMs: 40 })
+  t.strictSame(few, { ...outage, length: 1_000 }, 'so few calls cannot make the ticks long')
 })
 
 t.test('behind full pipelines, `update` waits without a first run', async t => {
