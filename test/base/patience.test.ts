@@ -48,3 +48,14 @@ t.test('callers who leave together must outnumber the answers of the last second
   t.equal(limitAfter(3, 5_000), 200, 'a pause leaves no recent answers')
   t.equal(limitAfter(3, 0, 'onTimedOut'), 200, 'the timeouts of the node need no majority')
 })
+
+t.test('the timeouts of the node count despite brief pauses, but not after a stall', async t => {
+  const limitAfter = (pauseMs: number): number => {
+    let now = 0
+    const patience = new Patience({ now: () => now })
+    for (; now < 10_000; now += now === 6_000 ? pauseMs : 20) patience.onAnswered()
+    for (let left = 3; left > 0; left--) patience.onTimedOut(5_000)
+    return patience.waitMsMax(now)
+  }
+  t.strictSame([limitAfter(1_200), limitAfter(3_000)], [200, Infinity])
+})
