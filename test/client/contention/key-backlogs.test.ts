@@ -7,11 +7,9 @@ import { Footprint, footprintOfKeys } from '../../../lib/protocol/kv/footprint.t
 import { VirtualTime } from '../../helpers/time/virtual-time.ts'
 import { Crowd, upTo } from './crowd.ts'
 
-const idle = { isBusy: false, tickMs: 0 }
-
 /** Returns a function that adds a call, and gives the name and the length of its backlog. */
 function newClient() {
-  const [backlogs, scheduled] = [new KeyBacklogs(new VirtualTime().env('client'), idle), new Footprint()]
+  const [backlogs, scheduled] = [new KeyBacklogs(new VirtualTime().env('client'), () => false), new Footprint()]
   return (writes: string[], { read = '', prefix = '', runMs = 10 } = {}): string => {
     const footprint = footprintOfKeys(writes)
     if (read) footprint.reads.keys.add(read)
@@ -45,13 +43,11 @@ t.test('calls share the backlog of a range only if they also write into it', asy
   )
 })
 
-type Rush = { arriving: number; served: number; isBusy: boolean; tickMs?: number }
-
 /** Each millisecond, calls with a timeout of 1 s arrive, and every tenth millisecond serves `served` of them. */
-function rush({ arriving, served, isBusy, tickMs = 1 }: Rush) {
+function rush({ arriving, served, isBusy }: { arriving: number; served: number; isBusy: boolean }) {
   const clock = { now: 0 }
   const env = { now: () => clock.now } as Env
-  const backlog = new KeyBacklog(env, 'hot', { isBusy, tickMs }, { onEmpty() {} })
+  const backlog = new KeyBacklog(env, 'hot', () => isBusy, { onEmpty() {} })
   let places: BacklogPlace[] = []
   let overloadedAt = Infinity
   for (; clock.now < 3_000; clock.now++) {
@@ -64,7 +60,7 @@ function rush({ arriving, served, isBusy, tickMs = 1 }: Rush) {
     if (clock.now % 10 === 0) for (const place of places.slice(0, served)) backlog.leave(place, 'served')
     if (backlog.isOverloaded) overloadedAt = Math.min(overloadedAt, clock.now)
   }
-  return { isEarly: overloadedAt < 1_500, isOverloaded: backlog.isOverloaded, length: backlog.length }
+  return { isEarly: overloadedAt < 1_500, length: backlog.length }
 }
 
 t.test('only a busy client that is far behind takes its first expiry for an overload', async t => {
@@ -72,20 +68,16 @@ t.test('only a busy client that is far behind takes its first expiry for an over
   t.strictSame([isEarly(3, 1, true), isEarly(3, 1, false)], [true, false])
   t.notOk(isEarly(1, 1, true), 'a thousand waiting calls do not swamp it')
   t.ok(rush({ arriving: 3, served: 1, isBusy: false }).length < 100, 'the others get their overload later')
-  const backlog = new KeyBacklog({ now: () => 0 } as Env, 'hot', { ...idle, isBusy: true }, { onEmpty() {} })
+  const backlog = new KeyBacklog({ now: () => 0 } as Env, 'hot', () => true, { onEmpty() {} })
   for (const _ of upTo(3_000)) backlog.join({ timeoutMs: 1_000, deadline: 1_000, shed() {} })
   t.strictSame([backlog.isSwamped(999, 1_000), backlog.isSwamped(1_000, 1_000)], [true, false])
   t.notOk(backlog.isSwamped(0, 2_000), 'calls that arrive so slowly do not cause the slowness')
 })
 
-t.test('a crowd that is not served at all is an overload if the ticks are long, and otherwise an outage', async t => {
-  const stalled = (isBusy: boolean, tickMs: number) => rush({ arriving: 3, served: 0, isBusy, tickMs })
-  t.strictSame(stalled(true, 40), { isEarly: true, isOverloaded: true, length: 257 })
-  const outage = { isEarly: false, isOverloaded: false, length: 3_000 }
-  t.strictSame(stalled(true, 10), outage)
-  t.strictSame(stalled(false, 40), outage, 'the long ticks are over')
-  const few = rush({ arriving: 1, served: 0, isBusy: true, tickMs: 40 })
-  t.strictSame(few, { ...outage, length: 1_000 }, 'so few calls cannot make the ticks long')
+t.test('if no call is served, that is an outage, unless so many arrive that they may be the cause', async t => {
+  t.strictSame(rush({ arriving: 3, served: 0, isBusy: true }), { isEarly: true, length: 257 })
+  t.strictSame(rush({ arriving: 3, served: 0, isBusy: false }), { isEarly: false, length: 3_000 })
+  t.strictSame(rush({ arriving: 1, served: 0, isBusy: true }), { isEarly: false, length: 1_000 })
 })
 
 t.test('behind full pipelines, `update` waits without a first run', async t => {
