@@ -69,15 +69,26 @@ t.test('only a busy client that is far behind takes its first expiry for an over
   t.notOk(isEarly(1, 1, true), 'a thousand waiting calls do not swamp it')
   t.ok(rush({ arriving: 3, served: 1, isBusy: false }).length < 100, 'the others get their overload later')
   const backlog = new KeyBacklog({ now: () => 0 } as Env, 'hot', () => true, { onEmpty() {} })
-  for (const _ of upTo(3_000)) backlog.join({ timeoutMs: 1_000, deadline: 1_000, shed() {} })
-  t.strictSame([backlog.isSwamped(999, 1_000), backlog.isSwamped(1_000, 1_000)], [true, false])
-  t.notOk(backlog.isSwamped(0, 2_000), 'calls that arrive so slowly do not cause the slowness')
+  t.strictSame([backlog.isSwamped(3_000, 999, 1_000), backlog.isSwamped(3_000, 1_000, 1_000)], [true, false])
+  t.notOk(backlog.isSwamped(3_000, 0, 2_000), 'calls that arrive so slowly do not cause the slowness')
 })
 
 t.test('if no call is served, that is an outage, unless so many arrive that they may be the cause', async t => {
   t.strictSame(rush({ arriving: 3, served: 0, isBusy: true }), { isEarly: true, length: 257 })
   t.strictSame(rush({ arriving: 3, served: 0, isBusy: false }), { isEarly: false, length: 3_000 })
   t.strictSame(rush({ arriving: 1, served: 0, isBusy: true }), { isEarly: false, length: 1_000 })
+})
+
+t.test('in an outage, neither patient calls nor a burst that expires count as a flood', async t => {
+  for (const timeoutMs of [1_000, 5_000]) {
+    const clock = { now: 0 }
+    const backlog = new KeyBacklog({ now: () => clock.now } as Env, 'hot', () => true, { onEmpty() {} })
+    const first = backlog.join({ timeoutMs: 1_000, deadline: 1_000, shed() {} })
+    for (const _ of upTo(4_000)) backlog.join({ timeoutMs, deadline: timeoutMs, shed() {} })
+    clock.now = 1_000
+    backlog.leave(first, 'expired')
+    t.notOk(backlog.isOverloaded, `with a timeout of ${timeoutMs} ms`)
+  }
 })
 
 t.test('behind full pipelines, `update` waits without a first run', async t => {
