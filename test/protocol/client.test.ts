@@ -364,15 +364,10 @@ t.test('a welcome and a pong carry the wall time only if the node has one', asyn
   }
 })
 
-t.test('an answer marks costly commands, except for a client of 0.16.0', async t => {
-  const replies = [client.clientProtocol.min, client.clientProtocol.max].map(protocol => {
-    const frame = client.writeWriteReply({ number: 1, term: 1, index: 1, revision: 2, each: null })
-    client.markCostly(frame, protocol)
-    const { each, isCostly } = client.readWriteReply(frame)
-    return [frame[5], each, isCostly]
-  })
-  t.strictSame(replies, [
-    [0, null, undefined],
-    [2, null, true]
-  ])
+t.test('an answer marks costly commands', async t => {
+  const frame = client.writeWriteReply({ number: 1, term: 1, index: 1, revision: 2, each: null })
+  t.equal(client.readWriteReply(frame).isCostly, undefined)
+  client.markCostly(frame)
+  const { each, isCostly } = client.readWriteReply(frame)
+  t.strictSame([frame[5], each, isCostly], [2, null, true])
 })
