@@ -82,6 +82,16 @@ void t.test(
   }
 )
 
+void t.test('`add` with `every` and `notAfter` updates a schedule, or is never applied once it is late', async t => {
+  const { sim, queue } = await SimQueue.start(t)
+  const add = (data: string, notAfter: string | number) =>
+    queue.add(data, { id: 's', every: '1d', delay: '1h', notAfter })
+  t.match(await sim.end(add('first', '20s')), { added: true })
+  t.match(await sim.end(add('second', '20s')), { added: false })
+  t.match(await sim.rejection(add('late', 1)), { code: 'TIMED_OUT', fate: 'not-applied' })
+  t.match(await sim.end(queue.get('s')), { data: 'second' })
+})
+
 void t.test('`add` with `every` updates too, also in a transaction, and neither takes the id of a job', async t => {
   const { sim, queue, db } = await SimQueue.start(t)
   await sim.end(Promise.all([queue.add(1, { id: 's', every: '1d', delay: '1h' }), queue.add(1, { id: 'job' })]))
