@@ -6,6 +6,7 @@ import type { ConnectionOptions } from 'node:tls'
 import { type ErrorCode, StrettoError } from '../../../lib/base/errors/errors.ts'
 import { clientEnv } from '../../../lib/base/process/client-env.ts'
 import { parseEndpoint } from '../../../lib/client/connection/endpoints.ts'
+import { dialledHostHeader } from '../../../lib/network/dialled-host.ts'
 import { DialLookup, threadResolver } from '../../../lib/network/dns/dial-lookup.ts'
 import { challengeHeader, createProof, proofHeader } from '../../../lib/network/secret-proof.ts'
 import { defaultDialOptions } from '../../../lib/network/tls/context.ts'
@@ -116,7 +117,7 @@ export class NodeHttp {
   #send(
     endpoint: string,
     path: string,
-    terms: RequestOptions,
+    terms: RequestOptions & { readonly headers: Readonly<Record<string, string>> },
     respond: (response: IncomingMessage) => void,
     fail: (error: Error) => void
   ): ClientRequest {
@@ -127,10 +128,9 @@ export class NodeHttp {
       fail(this.#refused(`${endpoint} speaks TLS: write wss://${endpoint}`))
     }
     const dns = new DialLookup()
-    const options = { ...terms, lookup: dns.lookup }
-    const request = isSecure
-      ? getSecurely(`https://${endpoint}${path}`, { ...options, ...this.#tls() }, answered)
-      : get(`http://${endpoint}${path}`, options, answered)
+    const url = `${isSecure ? 'https' : 'http'}://${endpoint}${path}`
+    const options = { ...terms, headers: { ...dialledHostHeader(url), ...terms.headers }, lookup: dns.lookup }
+    const request = isSecure ? getSecurely(url, { ...options, ...this.#tls() }, answered) : get(url, options, answered)
     request.on('close', () => dns.end())
     request.on('timeout', () => request.destroy(timeoutError(endpoint)))
     request.on('error', error => {
