@@ -31,7 +31,7 @@ function Queues({ session, namespace }: { readonly session: ConsoleSession; read
   const load = async () => {
     const isAll = namespace === '' && session.access.may('read', { prefix: '' })
     const census = isAll && session.access.isAdmin ? await session.census().catch(() => null) : null
-    const found = census?.lockNamespaces?.map(namespaceOf)
+    const found = census?.lockNamespaces!.map(namespaceOf)
     const queues = await loadQueues(session.db, found?.slice(0, namespacesMax) ?? [namespace])
     return { queues, isCut: isAll && (found === undefined || found.length > namespacesMax) }
   }

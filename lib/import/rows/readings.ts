@@ -17,10 +17,7 @@ export interface ColumnReading {
   readonly needsRounding?: boolean
   /** The cells stay text, because this type would lose something or need a guess. */
   readonly resembles?: TypeName
-  /**
-   * Such a column stops an import without types. All other readings only warn, because released versions accept their
-   * columns as text.
-   */
+  /** Such a column stops an import without types. All other readings only warn, and their columns stay text. */
   readonly demandsType?: boolean
 }
 

@@ -12,10 +12,10 @@ export interface QueueRow extends QueueStats, NamespaceRow {
   readonly queue: string
 }
 
-/** Has `queues`, or else `error`. */
+/** Has `queues` and `lockNamespaces`, or else `error`. */
 export interface QueuesAnswer {
   readonly queues?: readonly QueueRow[]
-  /** The namespaces that have locks, semaphores or elections. A node of 0.16.0 does not report them. */
+  /** The namespaces that have locks, semaphores or elections. */
   readonly lockNamespaces?: readonly NamespaceRow[]
   readonly error?: string
   /** The node needs more time, so the request may be repeated. */
