@@ -29,14 +29,16 @@ void t.test('only the leader proposes compactions, at most three a minute', asyn
   const machine = {
     users,
     compactedRevision: () => compacted,
-    revisionToCompactAt: (terms: RetentionPolicy, done: (error: Error | null, revision: number) => void): void => {
-      asked.push(terms)
-      done(null, horizon)
+    store: {
+      revisionToCompactAt: (terms: RetentionPolicy, done: (error: Error | null, revision: number) => void): void => {
+        asked.push(terms)
+        done(null, horizon)
+      }
     }
   }
   const env = time.env('n1')
   const history = { ageMs: 60_000, bytes: 5000 }
-  const bound = new AutoCompaction({ env, node: () => node as never, machine: () => machine }, history)
+  const bound = new AutoCompaction({ env, node: () => node as never, machine: () => machine as never }, history)
   bound.start()
   time.run(60_000)
   t.same(asked, [], 'a follower does not even look')
@@ -95,14 +97,16 @@ function steadyLeader(history: HistoryRetention) {
   }
   const machine = {
     compactedRevision: () => compacted,
-    revisionToCompactAt: (policy: RetentionPolicy, done: (error: Error | null, revision: number) => void): void => {
-      asked.push(policy)
-      const { before, bytes } = policy
-      done(null, Math.max(0, before ?? 0, bytes === null ? 0 : time.now - bytes))
+    store: {
+      revisionToCompactAt: (policy: RetentionPolicy, done: (error: Error | null, revision: number) => void): void => {
+        asked.push(policy)
+        const { before, bytes } = policy
+        done(null, Math.max(0, before ?? 0, bytes === null ? 0 : time.now - bytes))
+      }
     }
   }
   const env = time.env('n1')
-  const compaction = new AutoCompaction({ env, node: () => node as never, machine: () => machine }, history)
+  const compaction = new AutoCompaction({ env, node: () => node as never, machine: () => machine as never }, history)
   compaction.start()
   const answer = (kind: 'answer' | 'refused'): void => void (result = { kind } as Pick<WriteResult, 'kind'>)
   return { time, asked, compactions, compaction, answer }

@@ -5,14 +5,17 @@ import { basename, dirname, join } from 'node:path'
 import { usageError } from '../../base/errors/usage-error.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { applicationMarkName } from '../../state/application/state-file.ts'
+import type { KindName } from '../../state/machine-kind.ts'
 import { memberIn, statesIn } from '../../storage/files/directory-contents.ts'
 
-export type StoredMachineKind = 'key-value' | 'application' | 'defined'
+/** The kinds that the marks of a data directory show. */
+type StoredMachineKind = 'key-value' | 'application' | 'defined'
 
 /** Called before an empty cluster begins in `dataDir`. @throws UsageError */
-export function refuseWrongLevel(dataDir: string, id: NodeId, kind: StoredMachineKind): void {
+export function refuseWrongLevel(dataDir: string, id: NodeId, kind: KindName): void {
+  const stored = kind === 'key-value' || kind === 'defined' ? kind : 'application'
   const adjacent = [join(dataDir, id), ...(basename(dataDir) === id ? [dirname(dataDir)] : [])]
-  const found = adjacent.find(directory => machineKindIn(directory, id) === kind)
+  const found = adjacent.find(directory => machineKindIn(directory, id) === stored)
   if (found === undefined) return
   throw usageError`the data of ${id} is in ${found}, not in ${dataDir}: start ${id} with that --data-dir, or choose one elsewhere for a new, empty cluster`
 }

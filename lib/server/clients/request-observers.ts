@@ -54,7 +54,7 @@ export class RequestObservers {
       this.traffic.addSlow(line)
     })
     this.traffic = new TrafficHistory(env, () => this.requestTimes.series())
-    this.hotKeys = new HotKeys({ env, watchersOf: key => machine()?.watchersOf?.(key) ?? 0 })
+    this.hotKeys = new HotKeys({ env, watchersOf: key => machine()?.store?.watchersOf(key) ?? 0 })
     this.auditsWrites = options.auditWrites
     this.audit = new Audit({
       env,
@@ -164,7 +164,7 @@ export class ConnectionObserver {
   /** @param count - The number of queries, if the frame is a list. */
   begin(frame: Uint8Array, number: number, arrivedAt: number, count?: number): ClientRequest {
     const machine = this.#observers?.machine()
-    const described = readRequest(frame, number, arrivedAt, machine?.describeRequest, machine?.calls)
+    const described = readRequest(frame, number, arrivedAt, machine?.store?.describeRequest, machine?.calls)
     const request = count === undefined ? described : { ...described, count }
     this.#observers?.hotKeys.record(this.#identity, request)
     return request

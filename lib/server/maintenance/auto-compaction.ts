@@ -31,7 +31,7 @@ interface AutoCompactionParts {
   readonly env: Env
   /** Null while the node restarts, and before the cluster is created. */
   readonly node: () => Pick<Node, 'raft' | 'clusterTime' | 'write'> | null
-  readonly machine: () => Pick<ServerMachine, 'compactedRevision' | 'revisionToCompactAt' | 'users'> | null
+  readonly machine: () => Pick<ServerMachine, 'compactedRevision' | 'store' | 'users'> | null
 }
 
 /** Periodically proposes the compactions that the history limit requires, while this node leads. */
@@ -65,11 +65,10 @@ export class AutoCompaction {
     if (history === null) return
     const current = node()
     const currentMachine = machine()
-    if (current === null || currentMachine?.revisionToCompactAt === undefined || current.raft.status.role !== 'leader')
-      return
+    if (current === null || currentMachine?.store === undefined || current.raft.status.role !== 'leader') return
     const { ageMs, bytes } = history
     const { clusterTime } = current
-    const { revisionToCompactAt } = currentMachine
+    const { revisionToCompactAt } = currentMachine.store
     const compact = (): void => {
       const before = ageMs === null ? null : clusterTime - ageMs
       const limited = (): void => void (this.#limited = ageMs === null ? null : { ageMs, at: clusterTime })

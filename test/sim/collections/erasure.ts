@@ -37,7 +37,7 @@ async function eraseOn(context: RunContext, node: SimNode, revision: number, sec
   const { erasure } = recorder.made.machine as KvMachine
   const machine = {
     erasure,
-    historyErasure: erasure,
+    store: { historyErasure: erasure },
     revision: recorder.made.revision,
     compactedRevision: recorder.compactedRevision
   } as unknown as ServerMachine
