@@ -31,7 +31,10 @@ type Remedies = Readonly<Partial<Record<RequestForm, string>>>
 const useStore = 'the node runs the key-value store, so use `connect`'
 const useCalls = 'the node runs a machine of defineMachine, so use machineClient'
 const useBytes = 'call `propose` and `query` of the connection with JSON.stringify(value), and parse the answer'
-const ofBytes: Remedies = { value: useBytes, call: useBytes }
+const ofBytes: Remedies = {
+  value: useBytes,
+  call: 'the node runs a machine with bytes, so call `propose` and `query` of the connection, or read its `events`'
+}
 
 /** The forms that each kind of machine lacks. A defined machine itself refuses bytes that are no call. */
 const remedies = new Map<string | undefined, Remedies>([
