@@ -1,0 +1,30 @@
+// Typed arrays of any size are found before their process exceeds its container, and no longer once they are garbage.
+import { execFileSync } from 'node:child_process'
+import { t } from 'tap'
+import { anonymousBytes } from '../../lib/base/process/resident-bytes.ts'
+
+const containerBytes = 320 * 2 ** 20
+const urlOf = (name: string): string => JSON.stringify(new URL(`../../lib/base/process/${name}.ts`, import.meta.url))
+
+/** Every hundredth array stays, so that the allocator cannot give the memory of the others back. */
+const programOf = (length: number): string => `
+  import { isHeapFull } from ${urlOf('full-heap')}
+  import { anonymousBytes } from ${urlOf('resident-bytes')}
+  process.constrainedMemory = () => ${containerBytes}
+  let [vectors, peakBytes] = [[], 0]
+  do {
+    for (let count = 0; count < 100; count++) vectors.push(new Float32Array(${length}).fill(1))
+    peakBytes = Math.max(peakBytes, anonymousBytes())
+  } while (!isHeapFull())
+  vectors = vectors.filter((_, at) => at % 100 === 0)
+  console.log(JSON.stringify({ share: peakBytes / ${containerBytes}, isStillFull: isHeapFull() }))`
+
+for (const length of [64, 1_536]) {
+  const skip = anonymousBytes() === null && 'the system does not report anonymous memory'
+  t.test(`vectors of ${length} numbers`, { skip }, async t => {
+    const words = ['--import=tsx', '--input-type=module', '--eval', programOf(length)]
+    const { share, isStillFull } = JSON.parse(execFileSync(process.execPath, words, { encoding: 'utf8' }))
+    t.ok(share > 0.85 && share < 1, `they have filled ${share} of the container`)
+    t.equal(isStillFull, false)
+  })
+}
