@@ -17,14 +17,17 @@ const programOf = (length: number): string => `
     peakBytes = Math.max(peakBytes, anonymousBytes())
   } while (!isHeapFull())
   vectors = vectors.filter((_, at) => at % 100 === 0)
-  console.log(JSON.stringify({ share: peakBytes / ${containerBytes}, isStillFull: isHeapFull() }))`
+  const [dropped, isStillFull] = [new WeakRef(vectors), isHeapFull()]
+  const result = { share: peakBytes / ${containerBytes}, isStillFull }
+  vectors = null
+  setImmediate(() => console.log(JSON.stringify({ ...result, isCollected: dropped.deref() === undefined })))`
 
 for (const length of [64, 1_536]) {
   const skip = anonymousBytes() === null && 'the system does not report anonymous memory'
   t.test(`vectors of ${length} numbers`, { skip }, async t => {
     const words = ['--import=tsx', '--input-type=module', '--eval', programOf(length)]
-    const { share, isStillFull } = JSON.parse(execFileSync(process.execPath, words, { encoding: 'utf8' }))
+    const { share, ...afterwards } = JSON.parse(execFileSync(process.execPath, words, { encoding: 'utf8' }))
     t.ok(share > 0.85 && share < 1, `they have filled ${share} of the container`)
-    t.equal(isStillFull, false)
+    t.strictSame(afterwards, { isStillFull: false, isCollected: true })
   })
 }
