@@ -89,6 +89,7 @@ t.test('an index in memory follows a restore, and operators see its failure', as
   t.match([await run('query', 'count'), await post()], [{ code: 0, out: /^2\n/ }, /\b2\b/])
   t.match((await run('machine', 'indexes')).out, /rows.by.keys in memory\W+rows.by.keys\W+no\W+ready on n1: 2 entries/)
   t.strictSame(await gauges(), series(2, 0, 0))
+  t.notMatch((await run('status')).out, /index/)
   for (const verb of ['check-index', 'drop-index'])
     t.match(await run('machine', verb, 'rows.by.keys'), { code: 2, err: /is an index in memory/ })
 
@@ -96,4 +97,9 @@ t.test('an index in memory follows a restore, and operators see its failure', as
   t.match([await run('query', 'count'), await post()], [{ err: /rows.by.keys has failed/ }, /"index-failed"/])
   t.match((await run('machine', 'indexes')).out, /failed on n1 at the row 7: see its log/)
   t.strictSame(await gauges(), series(0, 0, 1))
+  const warning = /the index rows.by.keys has failed on n1: see 'stretto machine indexes'/
+  t.match(await run('status'), { code: 0, out: warning })
+  const json = await runCommand(['status', '--output', 'json', '--endpoints', address])
+  t.match(json.err, warning)
+  t.strictSame(JSON.parse(json.out).failedIndexes, [{ id: 'n1', name: 'rows.by.keys' }], 'it has no key of a row')
 })

@@ -172,6 +172,9 @@ function stateOf(
     if (status.failedSave) return found('warn', 'cannot save its state')
     if (status.health.unfit !== null) return found('warn', status.health.unfit)
   }
+  // The status of 0.17.0 has no `failedIndexes`.
+  const failedIndex = (status ?? ofLeader)?.failedIndexes?.find(failure => failure.id === id)
+  if (failedIndex !== undefined) return found('warn', `the index ${failedIndex.name} has failed`)
   if (lacks !== null && lacks > lackMax) return found('warn', `${formatNumber(lacks)} entries behind`)
   return found('good', leader ? 'leader' : role === 'learner' ? 'learner' : 'follower')
 }

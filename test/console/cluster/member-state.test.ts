@@ -153,6 +153,8 @@ t.test('the headline warns whenever a member does', async t => {
     await headline({ own: failing, leading: failing }),
     warning('n1 (cannot save its state), n2 (cannot save its state)')
   )
+  const failedIndexes = [{ id: 'n3', name: 'rows.by.text' }]
+  t.strictSame(await headline({ leading: { failedIndexes } }), warning('n3 (the index rows.by.text has failed)'))
   t.strictSame(await headline({ own: { space: 'scarce', freeBytes: 0 } }), warning('n1 (0 B of disk space left)'))
   const learner = { ...members[0]!, id: 'n4', address: 'n4:7001', role: 'learner', silentMs: 60_000 } as const
   t.strictSame(await headline({ members: [...members, learner] }), warning('n4 (unreachable for 1m 0s)'))

@@ -22,6 +22,7 @@ export function appliedIndexes(host: IndexHost, applied: AppliedRows): MachineIn
   }
   return {
     inMemory: () => read(rows => rows.inMemory!.statuses(), []),
+    lastInMemory: () => applied.rows.inMemory!.statuses({ catchesUp: false }),
     declared: () => host.release.indexes,
     awaited: indexes =>
       indexes.length === 0 ? null : read(rows => awaitedIn(rows, indexes), 'the indexes cannot be read'),

@@ -1,6 +1,6 @@
 // The build of an index: its rate, and what it costs the writes beside it.
 import { createCollection } from '../../../../lib/collection/collection.ts'
-import { defineMachine, table } from '../../../../lib/machine/machine.ts'
+import { defineMachine, inMemory, table } from '../../../../lib/machine/machine.ts'
 import { IndexShape } from '../../../../lib/machine/run/indexes/index-shape.ts'
 import { MachineRelease } from '../../../../lib/machine/run/release.ts'
 import { IndexRule } from '../../../../lib/state/kv/indexes/index-rule.ts'
@@ -25,7 +25,8 @@ export const indexes: Scenarios = {
   'collection-far-writes': collectionBuild({ records: 3_000, writers: 8, roundTripMs: farMs }),
   'collection-slow-disk': collectionBuild({ records: 3_000, writers: 8, syncMs: 40 }),
   'machine-near-writes': machineBuild({ records: 5_000, writers: 8 }),
-  'machine-far-writes': machineBuild({ records: 5_000, writers: 8, roundTripMs: farMs })
+  'machine-far-writes': machineBuild({ records: 5_000, writers: 8, roundTripMs: farMs }),
+  'memory-deletions': memoryDeletions()
 }
 
 function collectionBuild(build: Build): Scenario {
@@ -63,6 +64,42 @@ function machineBuild(build: Build): Scenario {
       return testbed.until(() => canary.supervisor!.readiness().ready)
     }
     return measureBuild(testbed, build, id => call.set([id, id + 1]), deploy)
+  })
+}
+
+/** The library of an index in memory adds its 2,000 entries in a second, but needs 20 ms to remove one. */
+function memoryDeletions(): Scenario {
+  const [rows, addMs, removeMs] = [2_000, 0.5, 20]
+  return onTestbed({}, async testbed => {
+    const keys = inMemory({
+      create: () => new Set<number>(),
+      entry: (_row: boolean, key: number) => key,
+      add: (all, key) => all.add(key) && testbed.cpu.spend(addMs),
+      remove: (all, key) => all.delete(key) && testbed.cpu.spend(removeMs)
+    })
+    const machine = defineMachine({
+      state: { notes: table<boolean, number>().indexed({ indexes: { keys } }) },
+      commands: {
+        fill({ state }) {
+          for (let key = 0; key < rows; key++) state.notes.set(key, true)
+        },
+        deleteFirst({ state }, limit: number) {
+          for (const { key } of state.notes.list({ limit })) state.notes.delete(key)
+        }
+      },
+      queries: { count: ({ state }) => state.notes.by.keys.size }
+    })
+    await testbed.start(new MachineRelease(machine))
+    const { call, query } = await testbed.connectMachine<typeof machine>()
+    const waitAfter = async (change: Promise<unknown>): Promise<number> => {
+      await change
+      return testbed.timed(() => query.count(undefined, { timeout: '1m' }))
+    }
+    await waitAfter(call.fill())
+    return {
+      'query after 25 deletions, ms': duration(await waitAfter(call.deleteFirst(25)), 25 * removeMs),
+      'query after 500 deletions, ms': duration(await waitAfter(call.deleteFirst(500)), (rows - 525) * addMs)
+    }
   })
 }
 
