@@ -43,6 +43,8 @@ export function search(context: Query, { words, ...visit }: Visit & { words: str
   requireMember(context, visit)
   const { messages } = context.state
   const hits = messages.by.words.search(words, { combineWith: 'AND', filter: ({ room }) => room === visit.room })
+  // Each node may return equal scores in another order.
+  hits.sort((one, other) => other.score - one.score || one['number'] - other['number'])
   // The index has the revision of the rows, so each hit has its message.
   return hits.slice(0, 20).map(({ number }) => messages.get([visit.room, number])!)
 }
