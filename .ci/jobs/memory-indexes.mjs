@@ -6,7 +6,7 @@ import { UserDirectory } from '../support/user-directory.mjs'
 
 const user = new UserDirectory('bun', 'deno', 'minisearch@7', 'rbush@4', 'flexsearch@0.8', '@orama/orama@3')
 const guide = 'docs/core/machine-indexes.md'
-user.write(
+const machines = user.write(
   'guide.mjs',
   `import MiniSearch from 'minisearch'
   import RBush from 'rbush'
@@ -17,6 +17,6 @@ user.write(
 )
 user.write('indexes.mjs', readFileSync('.ci/support/index-libraries.mjs'))
 for (const [runtime, ...args] of [['node'], ['node_modules/.bin/bun'], ['node_modules/.bin/deno', 'run', '--allow-all']]) {
-  user.run(runtime, [...args, 'indexes.mjs'])
+  user.run(runtime, [...args, 'indexes.mjs', machines])
   console.log(`${runtime} keeps indexes of MiniSearch, RBush, FlexSearch and Orama in memory`)
 }

@@ -1,12 +1,12 @@
-// The program of jobs/memory-indexes.mjs. It runs in a user's directory, where guide.mjs has the machines of the guide.
+// The program of jobs/memory-indexes.mjs. Its argument is a module with the machines of the guide.
 import assert from 'node:assert/strict'
 import { mkdtempSync } from 'node:fs'
 import * as orama from '@orama/orama'
 import { Index } from 'flexsearch'
 import { defineMachine, inMemory, machineClient, table } from 'stretto/machine'
 import { startNode } from 'stretto/node'
-import { assignNearest, desk, dispatch } from './guide.mjs'
 
+const { assignNearest, desk, dispatch } = await import(process.argv[2])
 const log = { info() {}, warn() {}, error() {} }
 const patient = { timeout: '1m' }
 const upTo = count => Array.from({ length: count }, (_, at) => at)
@@ -39,7 +39,7 @@ await withNode(dispatch, async client => {
   assert.deepEqual(couriers.filter(Boolean).sort(), inReach.map(x => `at ${x}`).sort(), 'each courier has one order')
 })
 
-const rows = Number(process.env.ROWS ?? 10_000)
+const rows = 10_000
 let removals = 0
 const words = inMemory({
   create: () => new Index(),

@@ -15,8 +15,8 @@ export function residentBytes(): number {
 }
 
 /**
- * Returns the resident memory without mapped files, which the kernel can drop when a container is full. It is null where
- * the system does not report that, and while no descriptor is free.
+ * Returns the resident memory without mapped files, which the kernel can drop when a container is full. It is null
+ * where the system does not report that, and while no descriptor is free.
  */
 export function anonymousBytes(): number | null {
   try {
