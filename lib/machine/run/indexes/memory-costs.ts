@@ -36,6 +36,14 @@ export class StructureCosts {
     else if (effect === 'new') this.#addingMs += ms
   }
 
+  /**
+   * A build must read this row too. It is unknown whether the row is counted already, so the estimate can be too high,
+   * and the index then rather catches up.
+   */
+  onRowWithoutEntry(effect: ChangeEffect, ms: number): void {
+    this.#fixedMs += effect === 'removed' ? Math.min(ms, this.#addingMs / this.#adds) : ms
+  }
+
   beginSample(): void {
     this.#sample = { removingMs: 0, changes: 0 }
   }
