@@ -354,11 +354,11 @@ t.test('data of a later version are not treated as corruption, and not changed',
   const store = createStateFiles(join(directory, 'state-1'))
   await toPromise(done => store.open(done))
   const row = store.get(stateHeaderKey)!
-  writeU16(row, 0, 4)
+  writeU16(row, 0, 5)
   writeU32(row, row.length - 4, crc32(row.subarray(0, -4), crc32(stateHeaderKey)))
   await putRow(store, stateHeaderKey, row)
   await toPromise(done => store.close(done))
-  t.match((await inspectDirectory(directory)).findings.join('\n'), /written in format 4.*use a newer version/)
+  t.match((await inspectDirectory(directory)).findings.join('\n'), /written in format 5.*use a newer version/)
   const before = pictureOf(directory)
   const repair = await repairDirectory(directory)
   t.match(repair, { mended: [], kept: null, unmendable: [/use a newer version: nothing is changed/] })

@@ -80,8 +80,9 @@ const stateHeaders = combinations<StateHeader>({
   applied: [{ index: last.index, term: last.term }],
   sidecar: [new Uint8Array(0), Uint8Array.of(1, 2)],
   isApplication: [undefined, true],
-  isDefinedMachine: [undefined, true]
-}).filter(each => each.isApplication || !each.isDefinedMachine)
+  isDefinedMachine: [undefined, true],
+  hasRowHistory: [undefined, true]
+}).filter(each => (each.isApplication || !each.isDefinedMachine) && (each.isDefinedMachine || !each.hasRowHistory))
 testRoundTrips(t, 'the header of a state or a snapshot', stateHeaders, each => readStateHeader(writeStateHeader(each)))
 
 const recentLogs = combinations<RecentLog>({

@@ -28,11 +28,14 @@ export abstract class TableState implements StateMachine {
   abstract revision: number
   readonly erasure: TableErasure
   protected readonly table: StoredTable
+  /** The header then has a format that 0.17.0 refuses, because it would neither expire nor erase that history. */
+  protected hasRowHistory = false
   readonly #store: RowStore
   readonly #env: Env
   readonly #state: DurableState
   readonly #stateOwner: StateOwner
   #isOpen = false
+  #hasFlushedRowHistory = false
 
   constructor(store: RowStore, env: Env, memtableBytesMax: number, mark: MachineMark = {}) {
     this.#stateOwner = { isApplication: true, ...mark }
@@ -72,7 +75,8 @@ export abstract class TableState implements StateMachine {
   }
 
   get needsFlush(): boolean {
-    return this.erasure.awaitsFlush
+    // 0.17.0 refuses the header of a history with a clear message, but takes its changesets for a bug.
+    return this.erasure.awaitsFlush || (this.hasRowHistory && !this.#hasFlushedRowHistory)
   }
 
   /** Corruption that merges or reads have met. */
@@ -94,6 +98,7 @@ export abstract class TableState implements StateMachine {
     this.#state.open(this.#stateOwner, (error, header) => {
       this.#isOpen = error === null
       if (header !== null) this.revision = header.revision
+      this.hasRowHistory = this.#hasFlushedRowHistory = header?.hasRowHistory === true
       done(error, openedAt(header))
     })
   }
@@ -118,8 +123,16 @@ export abstract class TableState implements StateMachine {
   flush(upTo: LogId, sidecar: Uint8Array, done: Done): void {
     const batch = new RowBatch()
     const rows = addRows(this.table.freeze(), batch)
-    const header = { revision: this.revision, compacted: 0, applied: upTo, sidecar, ...this.#stateOwner }
+    const header = {
+      revision: this.revision,
+      compacted: 0,
+      applied: upTo,
+      sidecar,
+      ...this.#stateOwner,
+      hasRowHistory: this.hasRowHistory
+    }
     const flushed = this.erasure.flushBegins()
+    this.#hasFlushedRowHistory = this.hasRowHistory
     this.#state.flush({ batch, rows, header }, error => {
       if (error === null) this.table.flushed()
       else this.stop()

@@ -71,6 +71,7 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
     indexes: () => indexes,
     memoryIndexes: () => functions.map(({ name }) => ({ name, state: 'ready', entries: 1, failedRow: null })),
     functions: () => functions,
+    historyBytes: () => 1,
     overdueTasks: async () =>
       functions.map(({ name }) => ({ kind: 'effect', name, overdueMs: 1, waiting: 1, failing: 1 })),
     queues: async () => queues,
