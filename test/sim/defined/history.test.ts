@@ -69,12 +69,14 @@ t.test('under all faults and a deploy, a mirror that resumes from its position e
         for await (const batch of changes({ after: mirror.position, follow: false })) mirror.apply(batch)
         return mirror.position
       }
-      for (; running(); await sleep(random(600))) {
+      for (let isChecked = false; running() || !isChecked; await sleep(random(600))) {
         try {
-          await call.transfer([random(5), random(5)])
+          isChecked = false
+          if (running()) await call.transfer([random(5), random(5)])
           const [before, scan] = [await catchUp(), await query.scan()]
           if ((await catchUp()) !== before) continue
           assert.deepEqual(mirror.rows, new Map(scan))
+          isChecked = true
           comparisons++
         } catch (error) {
           if (!(error instanceof StrettoError) || error.code === 'COMPACTED') throw error
@@ -84,7 +86,7 @@ t.test('under all faults and a deploy, a mirror that resumes from its position e
     check: ['same-state']
   })
   t.strictSame(violations, [])
-  t.ok(comparisons > 0, `${comparisons} comparisons in ${mirrors.length} mirrors`)
+  t.ok(comparisons >= 3, `${comparisons} comparisons in ${mirrors.length} mirrors`)
 })
 
 t.test('a following mirror outlasts a failover, a replaced state and a rollback of the application', async t => {
