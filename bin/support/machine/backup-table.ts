@@ -29,7 +29,8 @@ export async function useBackupTable(
   use: (readPage: ReadPage<ListedRow>) => Promise<void>
 ): Promise<void> {
   const table = tablePrefix(name)
-  const range = { ...rangeUnder(table + prefix), from: listingStart([table + prefix], after) }
+  const whole = rangeUnder(table + prefix)
+  const range = { ...whole, from: listingStart([whole], after) }
   const { snapshot } = await readBackup(file, keys)
   await verifyRows(snapshot(), name)
   const rows = rowsInRange(snapshot(), range)

@@ -1,5 +1,7 @@
 // Effects and timers through failovers, beside tasks that crash their leader, and in a busy process.
-import { defineMachine, effect } from '../../../../lib/machine/machine.ts'
+import { jsonClient } from '../../../../lib/client/machine/json-client.ts'
+import { type JsonMachine, jsonMachine, type TaskContext } from '../../../../lib/deterministic/json-machine.ts'
+import { defineMachine, effect, timer } from '../../../../lib/machine/machine.ts'
 import { MachineRelease } from '../../../../lib/machine/run/release.ts'
 import { achieved, duration, incidents, type Scenario, type Scenarios } from '../scenario.ts'
 import { Load } from '../testbed/load.ts'
@@ -44,6 +46,25 @@ export const tasks: Scenarios = {
     const begun = mails.begun.size - before
     await load
     return { 'new mails that begin within 45 s': achieved(begun, 450) }
+  }),
+
+  'pairs-of-timers': onTestbed({ roundTripMs: 20 }, async testbed => {
+    const state = { begin: timer<number>(), end: timer<number>() }
+    const apply = (count: number, { state: { begin, end }, now }: TaskContext<typeof state>): void => {
+      for (let key = 0; key < count; key++) for (const each of [begin, end]) each.at(key, new Date(+now + 10 * key))
+    }
+    const lateMs = new Map<number, number>()
+    const end = ({ now, due }: { now: Date; due: Date }, key: number): void => void lateMs.set(key, +now - +due)
+    const timers = { begin() {}, end }
+    await testbed.start(() => jsonMachine({ apply, query() {}, save() {}, load() {} }, { state, timers }))
+    const { propose } = jsonClient<JsonMachine>(await testbed.connectChannel('A'))
+    await propose(400)
+    const load = new Load(testbed).callers(2, () => propose(0), 15)
+    await testbed.until(() => lateMs.size === 400)
+    return {
+      'lateness of the last timer, ms': duration(lateMs.get(399)!),
+      'p90 of calls, ms': duration((await load.stop()).waitMs(0.9), 20)
+    }
   }),
 
   'busy-process': onTestbed({}, async testbed => {
