@@ -73,7 +73,7 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
     functions: () => functions,
     historyBytes: () => 1,
     overdueTasks: async () =>
-      functions.map(({ name }) => ({ kind: 'effect', name, overdueMs: 1, waiting: 1, failing: 1 })),
+      functions.map(({ name }) => ({ kind: 'effect', name, overdueMs: 1, blockedMs: 1, waiting: 1, failing: 1 })),
     queues: async () => queues,
     usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0, heap })
   })

@@ -24,7 +24,12 @@ for (const kind of ['defineMachine', 'jsonMachine'])
       const state = { hook: effect<Label>() }
       const send = (context: { state: { hook: Machines.Effect<Label> } }, label: Label): string =>
         context.state.hook(label, { orderingKey: label[0] })
-      const rules = { apply: (label: Label, context: never) => send(context, label), query() {} }
+      const rules = {
+        apply: (label: Label, context: never) => send(context, label),
+        query() {},
+        save: () => null,
+        load() {}
+      }
       const machine =
         kind === 'jsonMachine' ? jsonMachine(rules as never, { state }) : defineMachine({ state, commands: { send } })
       const hook = (label: Label, { signal }: Machines.EffectAttempt): unknown =>
