@@ -38,7 +38,9 @@ for (const kind of ['defineMachine', 'jsonMachine'])
       t.teardown(() => node.stop())
       await node.ready()
       for (const label of requests)
-        await (kind === 'jsonMachine' ? jsonClient(node).propose(label) : machineClient(node).call['send']!(label))
+        await (kind === 'jsonMachine'
+          ? jsonClient(node).propose(label as never)
+          : machineClient(node).call['send']!(label))
       await until(`${total} effects have ended`, () => delivered.length >= total)
       await node.stop()
     }
