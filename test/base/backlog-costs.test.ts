@@ -1,16 +1,23 @@
 // A backlog whose calls take the CPU time of their process, while they wait or as soon as they are admitted.
 import { t } from 'tap'
 import { Backlog, type BacklogPlace } from '../../lib/base/backlog.ts'
+import { CostlyBacklog, type CostlyWaiter } from '../../lib/client/contention/costly-backlog.ts'
 
 const timeoutMs = 1_000
 
 /** `waiting` calls join, and one more at `ageMs`. Returns the numbers of those that the first free place admits. */
 function nextAdmitted(costMs: number, waiting: number, ageMs: number, outcome: 'served' | 'expired'): number[] {
   let now = 0
-  const backlog = new Backlog({ now: () => now }, { width: 256, onEmpty: () => {} })
+  const backlog = new CostlyBacklog({ now: () => now }, { width: 256, onEmpty: () => {} })
   const admitted: number[] = []
   const join = (number: number) =>
-    backlog.join({ timeoutMs, deadline: now + timeoutMs, costMs, admit: () => admitted.push(number), shed: () => {} })
+    backlog.join({
+      timeoutMs,
+      deadline: now + timeoutMs,
+      costMs,
+      admit: () => admitted.push(number),
+      shed: () => {}
+    } as CostlyWaiter)
   const [oldest] = Array.from({ length: waiting }, (_, number) => join(number))
   now = ageMs
   join(waiting)
@@ -37,7 +44,7 @@ t.test('it passes over the calls that would expire behind that work only if ther
 function isOverloadedAfterQuickerPace(isCrowded: boolean): boolean {
   let now = 0
   const backlog = new Backlog({ now: () => now }, { onEmpty: () => {} })
-  Object.defineProperty(backlog, 'isCrowded', { value: isCrowded })
+  Object.defineProperty(backlog, 'crowd', { value: { isCrowded, isStarved: false, isSwamped: () => false } })
   const places = new Set<BacklogPlace>()
   for (; now < 3_400; now++) {
     let left = now < 3_000 ? 1 : 3
