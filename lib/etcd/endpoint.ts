@@ -7,8 +7,6 @@ import { frameOf } from './wire/grpc-frames.ts'
 import { fromJson, parseExactJson, toJson } from './wire/json.ts'
 import type { ProtobufMessage } from './wire/protobuf.ts'
 
-/** The timeout of a call that sets none. As in etcd, it is 5 s plus two election timeouts. */
-export const timeoutMsDefault = 7_000
 /** The largest request. As in etcd, it is 1.5 MiB plus room for the message around it. */
 export const requestBytesMax = 2_097_152
 
@@ -50,6 +48,26 @@ export type EtcdMethods = Readonly<Record<string, EtcdMethod>>
  * Finds a method by its name, such as `KV/Range`, with the caller's permissions. Throws or rejects if there is none.
  */
 export type Router = (name: string, request: RequestOrigin) => EtcdMethod | Promise<EtcdMethod>
+
+/** Returns the same method, which also reports each error that a caller gets. */
+export function reportingErrors(method: EtcdMethod, report: (error: unknown) => void): EtcdMethod {
+  const rethrow = (error: unknown, { signal }: CallContext): never => {
+    if (!signal.aborted) report(error)
+    throw error
+  }
+  if (method.isStream) {
+    const over =
+      (converse: Converse): Converse =>
+      (requests, send, context) =>
+        converse(requests, send, context).catch((error: unknown) => rethrow(error, context))
+    return { isStream: true, protobuf: over(method.protobuf), json: over(method.json) }
+  }
+  const over =
+    (call: UnaryCall): UnaryCall =>
+    (request, context) =>
+      call(request, context).catch((error: unknown) => rethrow(error, context))
+  return { isStream: false, protobuf: over(method.protobuf), json: over(method.json) }
+}
 
 /** One request, one response. */
 export function unary<Request extends object, Response extends object>(

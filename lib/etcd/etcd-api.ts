@@ -15,7 +15,7 @@ import { hasFreeDescriptors } from '../base/process/free-descriptors.ts'
 import { type Guard, unguarded } from '../base/process/guard.ts'
 import { withBody } from '../base/process/http-body.ts'
 import type { RequestMemory } from '../base/request-memory.ts'
-import { type EtcdMethods, type Router, requestBytesMax } from './endpoint.ts'
+import { type EtcdMethods, type Router, reportingErrors, requestBytesMax } from './endpoint.ts'
 import { unimplemented } from './errors.ts'
 import type { CallNeed, EtcdHost, NodeView } from './node-view.ts'
 import { EarlyConnections } from './ports/early-connections.ts'
@@ -156,6 +156,12 @@ export class EtcdApi {
   }
 
   readonly #route: Router = (name, request) => {
+    const method = this.#findMethod(name, request)
+    const report = (error: unknown): void => this.#host.onFailed?.(error)
+    return 'isStream' in method ? reportingErrors(method, report) : method.then(each => reportingErrors(each, report))
+  }
+
+  readonly #findMethod: Router = (name, request) => {
     if (name === 'Auth/Authenticate') return authenticate((user, password) => this.#host.logIn(user, password, request))
     const open = Object.hasOwn(this.#open, name) ? this.#open[name] : undefined
     if (open === undefined) throw unimplemented(name)

@@ -97,6 +97,8 @@ export type CallNeed = 'admission' | 'login' | 'administration'
 
 /** The server around this API: it knows the users of the cluster. */
 export interface EtcdHost {
+  /** A call has failed while its caller was waiting. */
+  readonly onFailed?: (error: unknown) => void
   /** The node as anybody sees it while no logins are needed. */
   readonly node: NodeView
   /**

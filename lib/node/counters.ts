@@ -9,11 +9,6 @@ export class Counters {
   proposedBytes = 0
   blocksCut = 0
   appliedRecords = 0
-  /** Requests refused, by reason. */
-  refusedOverload = 0
-  refusedInvalid = 0
-  refusedLate = 0
-  refusedSpace = 0
   forwarded = 0
   readRounds = 0
   reads = 0

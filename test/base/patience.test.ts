@@ -1,61 +1,113 @@
-// A limit on the wait begins when most callers give up, and ends when nothing is refused any more, or after 30 s.
+// A limit on the wait begins when most callers give up for the second time, and ends within a second.
 import { t } from 'tap'
 import { Patience } from '../../lib/base/patience.ts'
 
-function patienceAfter(...waitsMs: readonly (number | 'answered')[]) {
-  const clock = { now: 0 }
-  const patience = new Patience({ now: () => clock.now })
-  for (const ms of waitsMs)
-    if (ms === 'answered') patience.onAnswered()
-    else patience.onGivenUp(ms)
-  return patience
+class Port {
+  now = 0
+  readonly patience = new Patience({ now: () => this.now })
+
+  /** At this time, callers give up after these waits, or are answered. */
+  at(now: number, ...waitsMs: readonly (number | 'answered' | 'timed out')[]): this {
+    this.now = now
+    for (const ms of waitsMs)
+      if (ms === 'answered') this.patience.onAnswered()
+      else if (ms === 'timed out') this.patience.onTimedOut(5_000)
+      else this.patience.onGivenUp(ms)
+    return this
+  }
+
+  /** Answers 50 calls a second. */
+  serveUntil(end: number): this {
+    while (this.now < end) this.at(this.now + 20, 'answered')
+    return this
+  }
+
+  limit(calledAt = this.now, idleAt = -Infinity): number {
+    return this.patience.waitMsMax(calledAt, idleAt)
+  }
 }
 
+const times = <Each>(count: number, each: Each): Each[] => Array.from({ length: count }, () => each)
+const wave = times(3, 1_000)
+const timeouts = times(3, 'timed out' as const)
+
+t.test('one wave limits nobody, however many callers leave within half a second', async t => {
+  const port = new Port().at(0, ...times(1_000, 1_000)).at(499, ...wave)
+  t.equal(port.limit(), Infinity)
+  t.equal(port.at(500, 1_000, 1_000).limit(), Infinity, 'its callers do not count for the next one')
+  t.equal(port.at(500, 1_000).limit(), 200)
+})
+
 t.test('three more callers must have given up than were answered', async t => {
-  const limits = [
-    patienceAfter(2_000, 2_000),
-    patienceAfter(2_000, 2_000, 'answered', 2_000),
-    patienceAfter('answered', 2_000, 2_000, 2_000, 2_000),
-    patienceAfter(99, 99, 99),
-    patienceAfter(100, 100, 100)
-  ].map(patience => patience.waitMsMax(0))
-  t.strictSame(limits, [Infinity, Infinity, 400, Infinity, 50])
+  const limits = (
+    [
+      [2_000, 2_000, 'answered', 2_000],
+      ['answered', 2_000, 2_000, 2_000, 2_000],
+      [99, 99, 99],
+      [100, 100, 100]
+    ] as const
+  ).map(waitsMs =>
+    new Port()
+      .at(0, ...wave)
+      .at(500, ...waitsMs)
+      .limit()
+  )
+  t.strictSame(limits, [Infinity, 400, Infinity, 50])
 })
 
-t.test('the limit lasts while calls are refused, and a short one grows to 200 ms', async t => {
-  const patience = patienceAfter(250, 250, 250)
-  const limits = [10_000, 20_000, 25_000].map(now => (patience.onRefused(now), patience.waitMsMax(now)))
-  t.strictSame(limits, [100, 200, 200])
-  t.strictSame([patience.waitMsMax(26_000), patience.waitMsMax(26_001)], [200, Infinity])
+t.test('a limit holds for the calls of 800 ms, and the work stays bounded for another 10 s', async t => {
+  const port = new Port().at(0, ...wave).at(1_000, ...wave)
+  t.strictSame([port.limit(0), port.limit(1_799), port.limit(1_800)], [200, 200, Infinity])
+  t.strictSame([port.patience.workMsMax(11_799, -1), port.patience.workMsMax(11_800, -1)], [200, Infinity])
 })
 
-t.test('the refusals of patient callers do not keep the limit for ever', async t => {
-  const patience = patienceAfter(1_000, 1_000, 1_000)
-  const limits = [30_000, 30_001].map(now => (patience.onRefused(now), patience.waitMsMax(now)))
-  t.strictSame(limits, [200, Infinity])
+t.test('a wave is forgotten after 10 s, or once the queue has been idle', async t => {
+  const after = (ms: number): Port => new Port().at(0, ...wave).at(ms, ...wave)
+  t.strictSame([after(10_799).limit(), after(10_800).limit()], [200, Infinity])
+  t.strictSame([after(2_000).limit(2_000, -1), after(2_000).limit(2_000, 1)], [200, Infinity])
 })
 
-t.test('callers who leave together must outnumber the answers of the last second', async t => {
-  const limitAfter = (count: number, pauseMs: number, end: 'onGivenUp' | 'onTimedOut' = 'onGivenUp'): number => {
-    let now = 0
-    const patience = new Patience({ now: () => now })
-    for (; now < 60_000; now += 20) patience.onAnswered()
-    now += pauseMs
-    for (let left = count; left > 0; left--) patience[end](1_000)
-    return patience.waitMsMax(now)
-  }
-  t.strictSame([limitAfter(3, 0), limitAfter(45, 0), limitAfter(55, 0)], [Infinity, Infinity, 200])
-  t.equal(limitAfter(3, 5_000), 200, 'a pause leaves no recent answers')
-  t.equal(limitAfter(3, 0, 'onTimedOut'), 200, 'the timeouts of the node need no majority')
+t.test('callers who leave together must outnumber the answers of the last second, or fewer in an overload', async t => {
+  const limitAfter = (port: Port, ...waitsMs: Parameters<Port['at']>[1][]): number =>
+    port
+      .serveUntil(8_000)
+      .at(8_000, ...waitsMs)
+      .limit()
+  const suspecting = (): Port => new Port().at(0, ...wave)
+  const overloaded = (): Port => suspecting().at(500, ...wave)
+  t.strictSame(
+    [limitAfter(suspecting(), ...times(45, 1_000)), limitAfter(suspecting(), ...times(55, 1_000))],
+    [Infinity, 200]
+  )
+  t.strictSame(
+    [limitAfter(overloaded(), ...times(10, 1_000)), limitAfter(overloaded(), ...times(15, 1_000))],
+    [Infinity, 200]
+  )
+  t.equal(limitAfter(suspecting(), ...timeouts), 200, 'the timeouts of the node need no majority')
 })
 
-t.test('the timeouts of the node count despite brief pauses, but not after a stall', async t => {
-  const limitAfter = (pauseMs: number): number => {
-    let now = 0
-    const patience = new Patience({ now: () => now })
-    for (; now < 10_000; now += now === 6_000 ? pauseMs : 20) patience.onAnswered()
-    for (let left = 3; left > 0; left--) patience.onTimedOut(5_000)
-    return patience.waitMsMax(now)
-  }
-  t.strictSame([limitAfter(1_200), limitAfter(3_000)], [200, Infinity])
+t.test('a limit lasts 15 s only if calls time out that were made after earlier timeouts', async t => {
+  const port = new Port().at(0, ...wave).at(5_000, ...timeouts)
+  t.equal(port.limit(5_800), Infinity)
+  t.equal(port.at(5_500, ...timeouts).limit(6_300), Infinity)
+  port.at(11_000, ...timeouts)
+  t.strictSame([port.limit(25_999), port.limit(26_000)], [200, Infinity])
+  t.equal(
+    port
+      .at(40_000, ...wave)
+      .at(41_000, ...timeouts)
+      .limit(41_800),
+    Infinity,
+    'a new overload begins afresh'
+  )
+})
+
+t.test('a node has served despite brief pauses, but not after a stall', async t => {
+  const hasServed = (pauseMs: number): boolean =>
+    new Port()
+      .serveUntil(6_000)
+      .at(6_000 + pauseMs)
+      .serveUntil(10_000)
+      .patience.hasServedFor(5_000)
+  t.strictSame([hasServed(1_200), hasServed(3_000)], [true, false])
 })

@@ -8,7 +8,7 @@ import { observeOutcome } from '../../lib/server/http/call-outcomes.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 for (const route of ['call', 'query'])
-  t.test(`a node drops the queue of /v1/${route} once its callers have given up`, async t => {
+  t.test(`a node drops the queue of /v1/${route} once its callers have given up twice`, async t => {
     const count = 150
     let runs = 0
     const work = (_: unknown, ms: number): number => {
@@ -26,6 +26,8 @@ for (const route of ['call', 'query'])
         .end('20')
     const calls = Array.from({ length: count }, send)
     await until('some calls have run', () => runs >= 20 || null)
+    for (const call of calls.slice(0, 90)) call.destroy()
+    await until('the calls of 800 ms have run without their callers', () => runs >= 60 || null)
     for (const call of calls) call.destroy()
     // It waits behind all others, so it succeeds only when they have run or are dropped.
     await until('a new call is served', async () => (await fetch(url, { method: 'POST', body: '0' })).ok || null)
@@ -34,18 +36,19 @@ for (const route of ['call', 'query'])
 
 t.test('only a caller who has waited for the node counts as giving up', async t => {
   const clock = { now: 0 }
-  t.capture(performance, 'now', () => clock.now)
   const seenFor = (line: string, ms: number, statusCode: number | null, complete = true): string[] => {
     const seen: string[] = []
     const patienceOf = (kind: string) => ({
       onAnswered: () => seen.push(`${kind} answered`),
+      hasServedFor: () => true,
       onTimedOut: () => seen.push(`${kind} timed out`),
       onGivenUp: (waitedMs: number) => seen.push(`${kind} ${waitedMs}`)
     })
     const [method, path] = line.split(' ')
     const response = Object.assign(new EventEmitter(), { headersSent: statusCode !== null, statusCode })
     const patience = { query: patienceOf('query'), call: patienceOf('call') } as never
-    observeOutcome({ method, complete } as IncomingMessage, response as unknown as ServerResponse, path!, patience)
+    const request = { method, complete } as IncomingMessage
+    observeOutcome(request, response as unknown as ServerResponse, path!, patience, { now: () => clock.now })
     clock.now += ms
     response.emit('close')
     return seen

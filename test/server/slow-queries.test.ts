@@ -41,10 +41,19 @@ function node() {
 
 t.test('each query with a lost answer is refused and logged, but no other and no short one', async t => {
   const { ask, lines } = node()
-  t.strictSame([ask(1, 4_000), ask(2, 1_000, 125), ask(3, 999)], ['answered', 'answered', 'answered'])
+  t.strictSame([ask(1, 4_000), ask(2, 3_000, 375), ask(3, 999)], ['answered', 'answered', 'answered'])
   t.strictSame([ask(1, 0), ask(2, 0), ask(3, 0), ask(4, 0)], ['refused', 'refused', 'answered', 'answered'])
   t.equal(lines.length, 2)
   t.match(lines[0], /^a query has blocked the node for 4 ?s, .*: divide its work$/)
+})
+
+t.test('a client may just have exited during a run that others would await, so only the second one counts', async t => {
+  const { ask } = node()
+  t.strictSame(
+    [ask(1, 2_999), ask(1, 0), ask(1, 1_000), ask(1, 1_000)],
+    ['answered', 'answered', 'answered', 'answered']
+  )
+  t.equal(ask(1, 0), 'refused')
 })
 
 t.test('pauses of the process refuse no query, but two slow waits of the same query in a row do', async t => {

@@ -1,7 +1,7 @@
 // The timeouts of a node limit the wait of HTTP calls if a surplus has caused them, and not if a stall has.
 import { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Test, t } from 'tap'
+import { t } from 'tap'
 import { StrettoError } from '../../lib/base/errors/errors.ts'
 import { Patience } from '../../lib/base/patience.ts'
 import { MachineClient } from '../../lib/client/machine-client.ts'
@@ -18,7 +18,7 @@ const workMs = 25
 const [stallsAt, stallMs] = [2_000, 6_000]
 
 /** Offers commands through a client like that behind HTTP, to a node that stalls once. No connection ever closes. */
-async function aroundStall(t: Test, hasLimit: boolean, offer: Offer): Promise<Load> {
+async function aroundStall(hasLimit: boolean, offer: Offer): Promise<Load> {
   let load!: Load
   await onTestbed({ nodes: 'A' }, async testbed => {
     const machine = defineMachine({ state: {}, commands: { work: () => testbed.cpu.spend(workMs) } })
@@ -32,14 +32,13 @@ async function aroundStall(t: Test, hasLimit: boolean, offer: Offer): Promise<Lo
     const call: Call = async () => {
       const response = Object.assign(new EventEmitter(), { headersSent: true, statusCode: 503 })
       const request = { method: 'POST' } as IncomingMessage
-      observeOutcome(request, response as unknown as ServerResponse, '/v1/call/work', patience)
+      observeOutcome(request, response as unknown as ServerResponse, '/v1/call/work', patience, clock)
       await work()
         .then(() => (response.statusCode = 200))
         .finally(() => response.emit('close'))
     }
-    const { restore } = t.capture(performance, 'now', clock.now)
     void testbed.sleep(stallsAt).then(() => testbed.cpu.spend(stallMs, testbed.leader.processRun!))
-    load = await offer(new Load(testbed), call, testbed).finally(restore)
+    load = await offer(new Load(testbed), call, testbed)
     return {}
   })(1)
   return load
@@ -52,13 +51,13 @@ const patientCallers: Record<string, Offer> = {
 
 for (const [name, offer] of Object.entries(patientCallers))
   t.test(`${name} lose no more calls to a stall than without a limit`, async t => {
-    const unlimited = await aroundStall(t, false, offer)
+    const unlimited = await aroundStall(false, offer)
     t.ok(unlimited.errors.length >= 3, 'the stall causes timeouts')
-    t.equal((await aroundStall(t, true, offer)).errors.length, unlimited.errors.length)
+    t.equal((await aroundStall(true, offer)).errors.length, unlimited.errors.length)
   })
 
 t.test('a retry storm ends after a stall, although a proxy hides that its callers give up', async t => {
-  const load = await aroundStall(t, true, (load, call, testbed) => {
+  const load = await aroundStall(true, (load, call, testbed) => {
     const giveUp = () => Promise.reject(new StrettoError('TIMED_OUT', 'the caller has given up'))
     const attempt: Call = () => Promise.race([call(), testbed.sleep(1_000).then(giveUp)])
     return load.arrivals(500 / workMs, 18_000, () => attempt().catch(attempt).catch(attempt))

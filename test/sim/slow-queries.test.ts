@@ -90,6 +90,8 @@ for (const [name, kind] of Object.entries(kinds))
       [1, 2_500],
       [1, 3_700],
       [3, 1_500],
+      [3, 2_000],
+      [3, 2_900],
       [3, 5_000],
       [5, 5_000]
     ] as const) {
@@ -101,6 +103,17 @@ for (const [name, kind] of Object.entries(kinds))
       t.equal(error!.message.includes('stretto query --snapshot'), name === 'json')
     }
   })
+
+t.test('a slow live query runs at most once on each node, and then ends with its cause', async t => {
+  const ask: Kind['ask'] = async client => {
+    for await (const _ of machineClient(client).watch['report']!());
+  }
+  for (const nodes of [1, 3]) {
+    const cluster = await clusterOf({ ...kinds.defined, ask }, nodes, 4_000)
+    t.match(await cluster.ask(), { reason: 'rule-suspended' })
+    t.strictSame(cluster.runs, [...new Set(cluster.runs)], `${nodes} nodes`)
+  }
+})
 
 t.test('slow queries that share a frame stop their node only once', async t => {
   const ask: Kind['ask'] = client => Promise.all([kinds.json.ask(client), kinds.json.ask(client)])

@@ -54,3 +54,18 @@ t.test('when cheap commands turn costly, calls succeed again as soon as the log 
   const { value, ideal } = figures['costly: calls a second']!
   t.ok(value >= 0.8 * ideal!, `${value} of ${ideal} calls a second succeed`)
 })
+
+t.test('followers that are slower than their leader delay a failover by less than 5 s', async t => {
+  const figures = await floods['slow-followers']!(seed)
+  t.ok(figures['failover, ms']!.value < 5_000, `it has taken ${figures['failover, ms']!.value} ms`)
+})
+
+t.test('a slow learner and a slow minority do not slow the leader', async t => {
+  const { value, ideal } = (await floods['slow-follower-and-learner']!(seed))['calls a second']!
+  t.ok(value >= 0.8 * ideal!, `${value} of ${ideal} calls a second succeed`)
+})
+
+t.test('calls that wait for an index make no other read of their client fail or wait', async t => {
+  const figures = await floods['reads-beside-waiting-searches']!(seed)
+  t.strictSame([figures['failures']!.value, figures['median read, ms']!.value < 100], [0, true])
+})

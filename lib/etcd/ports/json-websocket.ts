@@ -2,7 +2,8 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
-import { type Router, timeoutMsDefault } from '../endpoint.ts'
+import { timeoutMsDefault } from '../default-timeout.ts'
+import type { Router } from '../endpoint.ts'
 import { callAt, errorOf } from './json-gateway.ts'
 import { callOfPath } from './json-paths.ts'
 

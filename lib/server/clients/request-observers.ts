@@ -20,10 +20,11 @@ import {
   writeStages,
   writeStageTimings
 } from '../../protocol/timings.ts'
-import { Audit, auditText } from '../auth/audit.ts'
+import { Audit, auditText, keysOverHttp } from '../auth/audit.ts'
 import { logClient } from '../debug-log.ts'
 import { ClientIdentity, type ClientRequest, operationNames, readRequest, specialOperation } from './client-request.ts'
 import { HotKeys } from './hot-keys.ts'
+import { RefusalCounters } from './refusal-counters.ts'
 import { SlowLog, slowText } from './slow-log.ts'
 import { type RequestSeries, TrafficHistory } from './traffic-history.ts'
 
@@ -39,6 +40,7 @@ interface RequestObserversParts {
 export class RequestObservers {
   readonly slowLog: SlowLog
   readonly requestTimes = new RequestTimes()
+  readonly refusals = new RefusalCounters()
   readonly traffic: TrafficHistory
   readonly hotKeys: HotKeys
   readonly audit: Audit
@@ -135,6 +137,14 @@ export class ConnectionObserver {
     return this.#observers?.slowLog.slowMs ?? Number.POSITIVE_INFINITY
   }
 
+  /** The answers to the clients behind HTTP and etcd's API have not left the node yet. */
+  get #refusals(): RefusalCounters | undefined {
+    const { address, name } = this.#identity
+    return address === keysOverHttp || (address === 'own' && name === keysOverHttp)
+      ? undefined
+      : this.#observers?.refusals
+  }
+
   /** The client has said hello, with this name. */
   connected(name: string): void {
     this.#identity.setName(name)
@@ -154,6 +164,11 @@ export class ConnectionObserver {
   refused(caller: Caller | null, error: StrettoError, frame?: Uint8Array): void {
     const source = { caller, address: this.#identity.address }
     this.#observers?.audit.refused(source, 'request', error, undefined, calls => frame && calls.describe(frame).names())
+  }
+
+  /** So many calls get this error. */
+  countRefusal(error: StrettoError, calls: number): void {
+    this.#refusals?.count(error, calls)
   }
 
   /** A request about the cluster has ended. */
@@ -177,6 +192,8 @@ export class ConnectionObserver {
     if (this.#observers !== null) {
       const { requestTimes, audit, auditsWrites } = this.#observers
       requestTimes.recordWrite(request, outcome, now - request.arrivedAt)
+      if (request.operation !== specialOperation.resolve && (outcome.refused !== 0 || outcome.each.length > 0))
+        this.#refusals?.countWrite(outcome, request.count, this.#observers.machine())
       const mayBeNotable = request.operation !== specialOperation.resolve && (auditsWrites || outcome.each.length > 0)
       if (mayBeNotable)
         audit.write(

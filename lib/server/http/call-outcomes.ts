@@ -13,17 +13,18 @@ export function observeOutcome(
   request: IncomingMessage,
   response: ServerResponse,
   path: string,
-  { query, call }: Readonly<Record<'query' | 'call', Patience>>
+  { query, call }: Readonly<Record<'query' | 'call', Patience>>,
+  clock: { now(): number } = performance
 ): void {
   const match = callPath.exec(path)
   if (match === null) return
   const patience = match[1] !== undefined || request.method === 'GET' || request.method === 'HEAD' ? query : call
-  const calledAt = performance.now()
+  const calledAt = clock.now()
   response.on('close', () => {
-    const waitedMs = performance.now() - calledAt
+    const waitedMs = clock.now() - calledAt
     // A caller that leaves during its upload or download has not waited for the node.
     if (!response.headersSent) return void (request.complete && patience.onGivenUp(waitedMs))
     if (response.statusCode < 503) patience.onAnswered()
-    else if (waitedMs >= timedOutMs) patience.onTimedOut(waitedMs)
+    else if (waitedMs >= timedOutMs && patience.hasServedFor(waitedMs)) patience.onTimedOut(waitedMs)
   })
 }

@@ -460,8 +460,8 @@ t.test('after the distance has grown, calls gather only if they exceed the windo
 
 /** Has an answer for 32 calls after 800 ms, of which the path takes none, and a further call in its queue. */
 function busyFlow(waitMsMax: number, limitEndsAt = Infinity): FlowControl {
-  const limit = { waitMsMax: (at: number) => (at <= limitEndsAt ? waitMsMax : Infinity), onRefused() {} }
-  const flow = new FlowControl('calls', true, limit)
+  const limitAt = (at: number): number => (at <= limitEndsAt ? waitMsMax : Infinity)
+  const flow = new FlowControl('calls', true, { waitMsMax: limitAt, workMsMax: limitAt })
   for (const [count, sentAt, answeredAt] of [
     [1, 0, 0],
     [32, 0, 800]
@@ -517,3 +517,20 @@ t.test('costly calls travel a quarter of the window at a time, without waiting f
   flow.isCostly = true
   t.strictSame([flow.gathers(800), flow.batchCostMax / cost], [false, 8])
 })
+
+t.test(
+  'the calls that have waited through a stall are sent, because the stall says nothing about their answers',
+  async t => {
+    const client = new Client()
+    const run = (ms: number, perMs: number): void => {
+      for (let at = 0; at < ms; at++) client.step(perMs)
+    }
+    client.window = 10
+    client.call(100)
+    run(200, 1)
+    client.call(100)
+    run(0.6 * timeoutMs, 0)
+    run(200, 1)
+    t.strictSame([client.refused, client.answered], [0, 200])
+  }
+)

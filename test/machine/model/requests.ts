@@ -85,7 +85,6 @@ export class Requests {
       assert.equal(refusal.fate, 'unknown', 'a request that has taken effect is not called not-applied')
       this.#draws.reached.add('a refused request that has taken effect')
     }
-    assert.equal(this.#leader.counters.refusedSpace, spaceRefusals)
     if (spaceRefusals > 0) this.#draws.reached.add('a refusal for lack of space')
   }
 

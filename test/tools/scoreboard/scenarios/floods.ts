@@ -7,6 +7,8 @@ import { farMs, nearMs } from '../testbed/regions.ts'
 import { type Conditions, onStore, onTestbed, type Testbed } from '../testbed/testbed.ts'
 import { type MachineKind, startWorkingMachine, type Work } from '../testbed/working-machine.ts'
 import { fleet } from './fleet.ts'
+import { impatience } from './impatience.ts'
+import { laggards } from './laggards.ts'
 import { renewals } from './renewals.ts'
 import { storms } from './storms.ts'
 
@@ -36,6 +38,8 @@ export const floods: Scenarios = {
   ...renewals,
   ...fleet,
   ...storms,
+  ...impatience,
+  ...laggards,
   'cheap-puts-far': flood({ valueLength: 1, clients: 'BBBB', callers: 1_000, phases: { far: { ...far, ms: 6_000 } } }),
   'cheap-puts-slow-disk': flood({
     valueLength: 1,
