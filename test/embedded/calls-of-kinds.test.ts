@@ -5,7 +5,7 @@ import { lackedFormError } from '../../lib/client/core/request-forms.ts'
 import type { JsonContext, JsonMachine } from '../../lib/deterministic/json-machine.ts'
 import { jsonClient, jsonMachine, startNode, startStore } from '../../lib/embedded/embed.ts'
 import { connect, connectMachine } from '../../lib/index.ts'
-import { defineMachine, machineClient } from '../../lib/machine/machine.ts'
+import { defineMachine, machineClient, table } from '../../lib/machine/machine.ts'
 import { silentLog } from '../../lib/node/run/log.ts'
 import { readWelcome, writeWelcome } from '../../lib/protocol/client.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
@@ -55,7 +55,12 @@ function applyValue(_command: unknown, { publish }: JsonContext): void {
 }
 
 const machines = {
-  defined: defineMachine({ state: {}, commands: { go: () => executed.push('command') }, queries: { go: () => 1 } }),
+  defined: defineMachine({
+    history: '1d',
+    state: { rows: table() },
+    commands: { go: () => executed.push('command') },
+    queries: { go: () => 1 }
+  }),
   json: jsonMachine({ apply: applyValue, query: () => 1, save() {}, load() {} }),
   memory: {
     apply: (_command: Uint8Array, context: CommandContext) => applyBytes(context),
@@ -86,6 +91,8 @@ const machineCalls: Record<string, (channel: Channel) => Promise<unknown>> = {
   'values.query': channel => values(channel).query(1),
   'calls.query': channel => machineClient(channel).query['go']!(null),
   'calls.watch': channel => first(machineClient(channel).watch['go']!(null)),
+  'calls.changes': channel => first(machineClient(channel).changes()),
+  'calls.history': channel => machineClient(channel).history('rows', 1).since(),
   'bytes.events': channel => first(channel.events({ after: 0 })),
   'values.events': channel => first(values(channel).events({ after: 0 }))
 }

@@ -39,7 +39,7 @@ const ofBytes: Remedies = {
 /** The forms that each kind of machine lacks. A defined machine itself refuses bytes that are no call. */
 const remedies = new Map<string | undefined, Remedies>([
   ['key-value', { bytes: useStore, value: useStore, call: useStore, events: `${useStore} and its \`watch\`` }],
-  ['defined', { value: useCalls, events: `${useCalls} and its \`watch\`` }],
+  ['defined', { value: useCalls, events: `${useCalls} and its \`watch\` or \`changes\`` }],
   ['json', { call: 'the node runs a jsonMachine, so use jsonClient' }],
   ['memory', ofBytes],
   ['tables', ofBytes],
