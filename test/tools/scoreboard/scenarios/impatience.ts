@@ -69,6 +69,16 @@ export const impatience: Scenarios = {
     return { 'calls a second': achieved(load.served.length / 50, capacity) }
   }),
 
+  /** The queue needs over 10 s to grow to the node's timeout. */
+  'impatient-http-small-excess-behind-proxy': at(
+    http('command', { isBehindProxy: true }),
+    async (testbed, entrance) => {
+      const call = (): Promise<void> => attempt(testbed, entrance, 4 * workMs, impatientMs)
+      const load = await new Load(testbed).arrivals(1.5 * (capacity / 4), 60_000, call)
+      return { 'calls a second': achieved(load.served.length / 60, capacity / 4) }
+    }
+  ),
+
   /** Six callers keep giving up on a list of 60,000 keys, while others read 3 and 300 keys. */
   'impatient-etcd-range-long-lists': at(etcdRanges, async (testbed, entrance) => {
     const long = new Load(testbed).callers(6, () => attempt(testbed, entrance, 600, 500), 25)
