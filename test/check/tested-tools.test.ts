@@ -12,7 +12,8 @@ const knownTools = [
   'Node, Bun, Deno, Electron, workerd, Chromium, Firefox, Safari, TypeScript, tsx, ts-node, pm2, nodemon, npm, pnpm, Yarn',
   'esbuild, Rollup, Rolldown, webpack, Rspack, Turbopack, Vite, Parcel, Browserify, tsup, tsdown, ncc, Babel, SWC',
   'Express, Fastify, Hono, Koa, hapi, Elysia, NestJS, AdonisJS, Socket.IO, Next.js, Nuxt, Nitro, SvelteKit, React Router',
-  'Remix, Astro, SolidStart, TanStack, tRPC, Angular, jest, ts-jest, vitest, mocha, jsdom, happy-dom, Sinon, Keyv'
+  'Remix, Astro, SolidStart, TanStack, tRPC, Angular, jest, ts-jest, vitest, mocha, jsdom, happy-dom, Sinon, Keyv',
+  'MiniSearch, RBush, FlexSearch, Orama'
 ].flatMap(line => line.split(', '))
 
 const rows = [...textOf('docs/reference/tested-tools.md').matchAll(/^\| ([^|]+) \| [^|]+ \| `([^`]+)` \|$/gm)].map(
