@@ -86,17 +86,19 @@ t.test('callers who leave together must outnumber the answers of the last second
   t.equal(limitAfter(suspecting(), ...timeouts), 200, 'the timeouts of the node need no majority')
 })
 
-t.test('a limit lasts 15 s only if calls time out that were made after earlier timeouts', async t => {
+t.test('a limit lasts 30 s only if calls time out that were made after earlier timeouts', async t => {
   const port = new Port().at(0, ...wave).at(5_000, ...timeouts)
   t.equal(port.limit(5_800), Infinity)
   t.equal(port.at(5_500, ...timeouts).limit(6_300), Infinity)
   port.at(11_000, ...timeouts)
-  t.strictSame([port.limit(25_999), port.limit(26_000)], [200, Infinity])
+  t.strictSame([port.limit(40_999), port.limit(41_000)], [200, Infinity])
+  port.at(100_999, ...timeouts)
+  t.equal(port.limit(130_998), 200, 'a queue that grows slowly needs no second wave')
   t.equal(
     port
-      .at(40_000, ...wave)
-      .at(41_000, ...timeouts)
-      .limit(41_800),
+      .at(190_000, ...wave)
+      .at(191_000, ...timeouts)
+      .limit(191_800),
     Infinity,
     'a new overload begins afresh'
   )

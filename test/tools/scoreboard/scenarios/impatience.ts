@@ -79,6 +79,17 @@ export const impatience: Scenarios = {
     }
   ),
 
+  /** Seventy long ranges take 3.5 s together, and ninety workers begin to read short ones meanwhile. */
+  'impatient-etcd-range-burst-among-workers': at(etcdRanges, async (testbed, entrance) => {
+    let failures = 0
+    const burst = concurrently(70, () => attempt(testbed, entrance, 50, 5_000).catch(() => failures++))
+    await testbed.sleep(1_500)
+    const workers = new Load(testbed).callers(90, () => attempt(testbed, entrance, 10, 5_000), 25)
+    await burst
+    await workers.stop()
+    return { 'failed long ranges': incidents(failures, 0) }
+  }),
+
   /** Six callers keep giving up on a list of 60,000 keys, while others read 3 and 300 keys. */
   'impatient-etcd-range-long-lists': at(etcdRanges, async (testbed, entrance) => {
     const long = new Load(testbed).callers(6, () => attempt(testbed, entrance, 600, 500), 25)
