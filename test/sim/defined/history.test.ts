@@ -89,6 +89,24 @@ t.test('under all faults and a deploy, a mirror that resumes from its position e
   t.ok(comparisons >= 3, `${comparisons} comparisons in ${mirrors.length} mirrors`)
 })
 
+t.test('a workload can still read the changes after its run has stopped', async t => {
+  const mirror = new Mirror()
+  const { violations } = await simulate({
+    seed: 1,
+    clients: 1,
+    faults: [],
+    duration: '1s',
+    machine: bankWith('1d'),
+    async workload({ call, changes, running, sleep }) {
+      await call.transfer([1, 2])
+      while (running()) await sleep(100)
+      for await (const batch of changes({ follow: false })) mirror.apply(batch)
+    },
+    check: ['same-state']
+  })
+  t.strictSame([violations, mirror.rows.get('accounts 2')], [[], 1])
+})
+
 t.test('a following mirror outlasts a failover, a replaced state and a rollback of the application', async t => {
   const scene = new DefinedScenario(bankWith(undefined), { upgradeFrom: bankWith('1d') })
   const leader = await scene.elect()
