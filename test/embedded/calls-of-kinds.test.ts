@@ -102,7 +102,7 @@ const storeCalls: Record<string, (db: ReturnType<typeof connect<string>>) => Pro
   get: db => db.get('a'),
   range: db => db.range().toArray(),
   watch: db => first(db.watch({ key: 'a', initial: true })),
-  transact: db => db.transact(async tx => tx.put('a', `${await tx.get('a')}`)),
+  transact: db => db.transact(async tx => tx.put('a', `${(await tx.get('a'))?.value}`)),
   lease: db => db.lease({ ttl: '1m' }),
   lock: db => db.lock('job'),
   queue: db => createQueue(db, 'mails').add('1'),

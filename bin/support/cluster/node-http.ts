@@ -117,7 +117,7 @@ export class NodeHttp {
   #send(
     endpoint: string,
     path: string,
-    terms: RequestOptions & { readonly headers: Readonly<Record<string, string>> },
+    terms: Omit<RequestOptions, 'headers'> & { readonly headers: Readonly<Record<string, string>> },
     respond: (response: IncomingMessage) => void,
     fail: (error: Error) => void
   ): ClientRequest {
