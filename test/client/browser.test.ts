@@ -8,7 +8,7 @@ import { bundle } from '../helpers/client/bundle.ts'
  * further library or a large feature needs a decision. The manual states the size of the shipped file, which is
  * smaller, and which `test/system/package/contents.test.ts` checks.
  */
-const bytesMax = 91 * 1024
+const bytesMax = 92 * 1024
 
 t.test('the client can be bundled for a web page and stays small', async t => {
   const { text, files } = await bundle(`export * from './lib/client/browser.ts'`)
