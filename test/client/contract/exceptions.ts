@@ -49,7 +49,7 @@ export const exceptions: readonly Exception[] = [
   },
   {
     promise: 'signal',
-    rows: ['machine.watch'],
+    rows: ['machine.watch', 'machine.changes'],
     breach: /^before the call: returns nothing$/,
     manual: ['docs/reference/api/defined-machines.md', 'ends the loop without an error']
   }

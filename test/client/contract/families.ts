@@ -163,6 +163,7 @@ export const jobsWithDeadOne: typeof jobs = {
 }
 
 const machine = defineMachine({
+  history: '1h',
   state: { numbers: table<number>(), others: table<string>() },
   commands: {
     set: ({ state }, [key, value]: readonly [string, number]) => state.numbers.set(key, value),
