@@ -1,42 +1,15 @@
 // One node of a cluster is recovered, and then old members start again on their old directories.
 import { t } from 'tap'
-import { toPromise } from '../../lib/base/process/to-promise.ts'
-import { fillMember } from '../../lib/offline/new-cluster.ts'
-import { piecesOf } from '../../lib/offline/replay-log.ts'
-import type { SimNode, SimNodeParts } from '../../lib/sim/node/sim-node.ts'
-import type { SnapshotSource } from '../../lib/storage/snapshot.ts'
+import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { freshSeeds } from '../helpers/seeds.ts'
-import { stateDiskOf } from '../helpers/sim/backups/backed-up-node.ts'
+import { beginWith, copyState } from '../helpers/sim/copied-state.ts'
 import { clusterOf, isReady, StartMistakes } from '../helpers/sim/start-mistakes.ts'
 
 /** Ends all nodes, and lets the survivor begin a new cluster with its state. */
 async function recover(site: StartMistakes, survivor: SimNode): Promise<void> {
-  const { replicatedMachine, node } = survivor.runtime!
-  const pieces: Uint8Array[] = []
-  const index = await site.call(survivor, async () => {
-    const source = await toPromise<SnapshotSource | null>(done => replicatedMachine.snapshot(done, node.applied))
-    for await (const piece of piecesOf(source!)) pieces.push(piece)
-    source!.close()
-    return source!.last.index
-  })
-  async function* snapshot(): AsyncGenerator<Uint8Array> {
-    yield* pieces
-  }
-  const content = {
-    snapshot: snapshot(),
-    origin: { cluster: clusterOf(survivor)!, index, replaces: [clusterOf(survivor)!] }
-  }
-  const backup: SimNodeParts['backup'] = (_, env) => ({
-    ephemeral: null,
-    runParts: disk => ({
-      beginLog: async (cluster, level) => (await fillMember(stateDiskOf(disk, env), level, cluster, content)).tail
-    }),
-    halt: () => {},
-    stop: async () => null
-  })
+  const state = await site.call(survivor, () => copyState(survivor))
   for (const each of site.nodes) each.crash('killed')
-  site.wipe(survivor)
-  survivor.parts = { ...survivor.parts, backup }
+  beginWith(survivor, state)
   await site.serve(survivor)
 }
 

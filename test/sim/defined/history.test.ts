@@ -1,7 +1,6 @@
 // Consumers mirror the tables of a machine with a history on simulated nodes.
 import assert from 'node:assert/strict'
 import { t } from 'tap'
-import { type ChangeBatch, defineMachine, table, timer } from '../../../lib/machine/machine.ts'
 import { upgradeObstacle } from '../../../lib/node/health/upgrade-obstacle.ts'
 import { protocolRange } from '../../../lib/protocol/protocol-version.ts'
 import { StrettoError, simulate } from '../../../lib/sim/simulate.ts'
@@ -9,45 +8,7 @@ import { FailedRead } from '../../../lib/state/application/incomplete-read.ts'
 import { StoredTable } from '../../../lib/state/application/stored-table.ts'
 import { freshSeeds } from '../../helpers/seeds.ts'
 import { DefinedScenario } from '../../helpers/sim/defined-scenario.ts'
-
-const bankWith = (history: '1d' | undefined) =>
-  defineMachine({
-    history,
-    state: { accounts: table<number, number>(), holds: table<number, number>(), expiry: timer<number>() },
-    commands: {
-      transfer({ state: { accounts, holds, expiry } }, [from, to]: [number, number]) {
-        accounts.set(from, (accounts.get(from) ?? 0) - 1)
-        accounts.set(to, (accounts.get(to) ?? 0) + 1)
-        holds.set(from, to)
-        expiry.after(from, 200)
-      }
-    },
-    timers: { expiry: ({ state }, key) => state.holds.delete(key) },
-    queries: {
-      scan: ({ state }) =>
-        (['accounts', 'holds'] as const).flatMap(name =>
-          state[name].list().map(({ key, value }) => [`${name} ${key}`, value] as const)
-        )
-    }
-  })
-
-/** It fails if a previous value differs from its own, which shows any gap or repetition. */
-class Mirror {
-  readonly rows = new Map<string, unknown>()
-  position: string | undefined
-  batches = 0
-
-  apply({ position, changes }: ChangeBatch): void {
-    for (const { table: name, key, value, previous } of changes) {
-      const id = `${name} ${JSON.stringify(key)}`
-      assert.equal(this.rows.get(id), previous)
-      if (value === undefined) this.rows.delete(id)
-      else this.rows.set(id, value)
-    }
-    this.position = position
-    this.batches++
-  }
-}
+import { bankWith, Mirror } from './mirrored-bank.ts'
 
 t.test('under all faults and a deploy, a mirror that resumes from its position equals a scan', async t => {
   const mirrors: Mirror[] = []
