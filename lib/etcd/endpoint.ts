@@ -44,29 +44,12 @@ export type EtcdMethod =
 /** The methods, by their gRPC path without its first part, such as `KV/Range`. */
 export type EtcdMethods = Readonly<Record<string, EtcdMethod>>
 
-/**
- * Finds a method by its name, such as `KV/Range`, with the caller's permissions. Throws or rejects if there is none.
- */
-export type Router = (name: string, request: RequestOrigin) => EtcdMethod | Promise<EtcdMethod>
-
-/** Returns the same method, which also reports each error that a caller gets. */
-export function reportingErrors(method: EtcdMethod, report: (error: unknown) => void): EtcdMethod {
-  const rethrow = (error: unknown, { signal }: CallContext): never => {
-    if (!signal.aborted) report(error)
-    throw error
-  }
-  if (method.isStream) {
-    const over =
-      (converse: Converse): Converse =>
-      (requests, send, context) =>
-        converse(requests, send, context).catch((error: unknown) => rethrow(error, context))
-    return { isStream: true, protobuf: over(method.protobuf), json: over(method.json) }
-  }
-  const over =
-    (call: UnaryCall): UnaryCall =>
-    (request, context) =>
-      call(request, context).catch((error: unknown) => rethrow(error, context))
-  return { isStream: false, protobuf: over(method.protobuf), json: over(method.json) }
+/** What a port needs for its calls. */
+export interface Router {
+  /** Finds a method by a name such as `KV/Range`, with the caller's permissions. Throws or rejects if there is none. */
+  readonly find: (name: string, request: RequestOrigin) => EtcdMethod | Promise<EtcdMethod>
+  /** Gets each error that the port sends to a caller. */
+  readonly onFailed?: ((error: unknown) => void) | undefined
 }
 
 /** One request, one response. */

@@ -17,20 +17,30 @@ export const grpcCode = {
   unauthenticated: 16
 } as const
 
+const refusalOfStatus: Readonly<Partial<Record<keyof typeof grpcCode, ErrorCode>>> = {
+  invalidArgument: 'BAD_REQUEST',
+  unimplemented: 'BAD_REQUEST',
+  resourceExhausted: 'OVERLOADED',
+  unavailable: 'UNAVAILABLE'
+}
+
 /** An error with a gRPC status code, worded as etcd words it. */
 export class EtcdError extends Error {
   override readonly name = 'EtcdError'
   readonly code: number
+  /** The code under which the node counts it. etcd's status does not always tell the reason. */
+  readonly refusal: ErrorCode | undefined
 
-  constructor(code: keyof typeof grpcCode, message: string) {
+  constructor(code: keyof typeof grpcCode, message: string, refusal = refusalOfStatus[code]) {
     super(message)
+    this.refusal = refusal
     this.code = grpcCode[code]
   }
 }
 
 /** An error whose text etcd's clients know. */
-export function knownError(code: keyof typeof grpcCode, text: string): EtcdError {
-  return new EtcdError(code, `etcdserver: ${text}`)
+export function knownError(code: keyof typeof grpcCode, text: string, refusal?: ErrorCode): EtcdError {
+  return new EtcdError(code, `etcdserver: ${text}`, refusal)
 }
 
 export function unimplemented(what: string): EtcdError {

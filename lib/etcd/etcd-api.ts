@@ -15,7 +15,7 @@ import { hasFreeDescriptors } from '../base/process/free-descriptors.ts'
 import { type Guard, unguarded } from '../base/process/guard.ts'
 import { withBody } from '../base/process/http-body.ts'
 import type { RequestMemory } from '../base/request-memory.ts'
-import { type EtcdMethods, type Router, reportingErrors, requestBytesMax } from './endpoint.ts'
+import { type EtcdMethods, type Router, requestBytesMax } from './endpoint.ts'
 import { unimplemented } from './errors.ts'
 import type { CallNeed, EtcdHost, NodeView } from './node-view.ts'
 import { EarlyConnections } from './ports/early-connections.ts'
@@ -63,6 +63,7 @@ const unreadMsMax = 60_000
 /** Serves etcd's API on the port of a node. */
 export class EtcdApi {
   readonly #host: EtcdHost
+  readonly #router: Router
   /** The methods for callers that need no login. */
   readonly #open: EtcdMethods
   readonly #shared: SharedByWatches
@@ -78,6 +79,7 @@ export class EtcdApi {
    */
   constructor(host: EtcdHost, memory: RequestMemory, guard: Guard = unguarded) {
     this.#host = host
+    this.#router = { find: this.#findMethod, onFailed: host.onFailed }
     this.#memory = memory
     this.#guard = guard
     this.#early = new EarlyConnections(
@@ -108,7 +110,7 @@ export class EtcdApi {
     this.#grpc ??= import('./ports/grpc-server.ts').then(
       server =>
         new server.GrpcServer(
-          this.#route,
+          this.#router,
           () => this.#host.node.status().leader !== null,
           unreadMsMax,
           this.#memory,
@@ -130,14 +132,14 @@ export class EtcdApi {
   /** Answers a request for a path that this API serves. */
   answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     return withBody(request, this.#memory, requestBytesMax, readBody =>
-      serveJson(this.#route, this.#host.node, request, readBody, response, unreadMsMax)
+      serveJson(this.#router, this.#host.node, request, readBody, response, unreadMsMax)
     )
   }
 
   /** Serves a WebSocket at one of `webSocketPaths`, one whole message at a time, until its client has `left`. */
   converse(request: IncomingMessage, texts: Duplex, left: AbortSignal): void {
     this.#guard(
-      () => serveWebSocket(this.#route, request, texts, left),
+      () => serveWebSocket(this.#router, request, texts, left),
       () => texts.destroy()
     )
   }
@@ -155,13 +157,7 @@ export class EtcdApi {
     void this.#grpc?.then(grpc => grpc.close())
   }
 
-  readonly #route: Router = (name, request) => {
-    const method = this.#findMethod(name, request)
-    const report = (error: unknown): void => this.#host.onFailed?.(error)
-    return 'isStream' in method ? reportingErrors(method, report) : method.then(each => reportingErrors(each, report))
-  }
-
-  readonly #findMethod: Router = (name, request) => {
+  readonly #findMethod: Router['find'] = (name, request) => {
     if (name === 'Auth/Authenticate') return authenticate((user, password) => this.#host.logIn(user, password, request))
     const open = Object.hasOwn(this.#open, name) ? this.#open[name] : undefined
     if (open === undefined) throw unimplemented(name)

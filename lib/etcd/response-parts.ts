@@ -78,7 +78,8 @@ export class ResponseParts<Response> implements EarlierParts<Response> {
 const sizeMax = responseBytesMax === messageBytesMax ? '2 GiB' : `${Math.floor(responseBytesMax / 2 ** 20)} MiB`
 const tooLarge = new EtcdError(
   'resourceExhausted',
-  `the response would exceed ${sizeMax}: read the range in parts, with a limit`
+  `the response would exceed ${sizeMax}: read the range in parts, with a limit`,
+  'TOO_LARGE'
 )
 
 /** Encodes the parts of a response. Their lists are joined; other fields stand in the last part. */

@@ -28,12 +28,7 @@ async function connectTo(t: Pick<Test, 'teardown'>, accept: (socket: Socket) => 
 const failure = { code: 14, message: 'no answer for 0.1 s' }
 
 t.test('a call fails when it gets no response', { timeout: 10_000 }, async t => {
-  const server = new GrpcServer(
-    () => new Promise(() => {}),
-    () => true,
-    60_000,
-    new RequestMemory(realEnv())
-  )
+  const server = new GrpcServer({ find: () => new Promise(() => {}) }, () => true, 60_000, new RequestMemory(realEnv()))
   const client = await connectTo(t, socket => server.accept(socket))
   await t.rejects(client.call('Maintenance/Status', [nothing, nothing], {}), failure)
 })

@@ -30,8 +30,8 @@ async function listenHttp(t: Pick<Test, 'teardown'>, answer: RequestListener): P
   return (server.address() as AddressInfo).port
 }
 
-async function serve(t: Pick<Test, 'teardown'>, route: Router, unreadMsMax = 60_000): Promise<GrpcClient> {
-  const server = new GrpcServer(route, () => true, unreadMsMax, new RequestMemory(realEnv()))
+async function serve(t: Pick<Test, 'teardown'>, find: Router['find'], unreadMsMax = 60_000): Promise<GrpcClient> {
+  const server = new GrpcServer({ find }, () => true, unreadMsMax, new RequestMemory(realEnv()))
   const client = new GrpcClient(`http://127.0.0.1:${await listen(t, socket => server.accept(socket))}`)
   t.teardown(() => client.close())
   return client
@@ -131,7 +131,8 @@ t.test('a response that its caller does not read ends, and with it what it holds
   await t.test('JSON', async t => {
     const port = await listenHttp(
       t,
-      (asked, response) => void serveJson(route, {} as never, asked, async () => Buffer.from('{}'), response, 50)
+      (asked, response) =>
+        void serveJson({ find: route }, {} as never, asked, async () => Buffer.from('{}'), response, 50)
     )
     const release = released()
     const call = request({ port, host: '127.0.0.1', path: '/v3/kv/range', method: 'POST' }).end('{}')

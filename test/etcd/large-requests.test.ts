@@ -26,12 +26,7 @@ t.test('many large requests at the same time on one connection are all answered,
     return {}
   })
   const memory = new RequestMemory(realEnv())
-  const grpc = new GrpcServer(
-    async () => endpoint,
-    () => true,
-    60_000,
-    memory
-  )
+  const grpc = new GrpcServer({ find: async () => endpoint }, () => true, 60_000, memory)
   const server = createServer({ allowHalfOpen: true }, socket => grpc.accept(socket))
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')

@@ -3,9 +3,10 @@ import { type Test, t } from 'tap'
 import { type ErrorCode, numberOfCode } from '../../lib/base/errors/errors.ts'
 import { connect, connectMachine } from '../../lib/client/client.ts'
 import { startNode } from '../../lib/embedded/embed.ts'
+import { putRequest, putResponse } from '../../lib/etcd/wire/messages.ts'
 import { defineMachine, machineClient } from '../../lib/machine/machine.ts'
 import { RefusalCounters } from '../../lib/server/clients/refusal-counters.ts'
-import { startEtcdNode } from '../etcd/etcd-node.ts'
+import { bytes, startEtcdNode } from '../etcd/etcd-node.ts'
 
 const risen = (counters: object): object =>
   Object.fromEntries(Object.entries(counters).filter(([, count]) => count > 0))
@@ -63,7 +64,7 @@ t.test('the calls of a machine, from a client and over HTTP', async t => {
 })
 
 t.test("the calls of the store, from a client, over HTTP and through etcd's API", async t => {
-  const { store } = await startEtcdNode(t)
+  const { store, client } = await startEtcdNode(t)
   const db = connect([store.address])
   t.teardown(() => db.close())
   const check = checker(t, store.address)
@@ -76,4 +77,9 @@ t.test("the calls of the store, from a client, over HTTP and through etcd's API"
   await check('HTTP', { invalid: 1 }, () => [send('GET', '/v1/kv/key?unknown=1')])
   const tooLong = Buffer.alloc(100_000, 'k').toString('base64')
   await check('etcd', { invalid: 1 }, () => [send('POST', '/v3/kv/put', { key: tooLong })])
+  await check('a method that the node lacks', { invalid: 1 }, () => [send('GET', '/v3/kv/put')])
+  const large = { key: bytes('key'), value: new Uint8Array(3_000_000) }
+  await check('a message that gRPC does not read', { invalid: 1 }, () => [
+    client.call('KV/Put', [putRequest, putResponse], large)
+  ])
 })

@@ -35,7 +35,7 @@ const tooManyStreams = new EtcdError(
 
 /** Serves gRPC calls on the sockets that it is given. */
 export class GrpcServer {
-  readonly #route: Router
+  readonly #router: Router
   readonly #streams: OpenStreams
   readonly #unreadMsMax: number
   readonly #memory: RequestMemory
@@ -47,7 +47,7 @@ export class GrpcServer {
 
   /** @param unreadMsMax - A response is ended if the client reads none of it for this long. */
   constructor(
-    route: Router,
+    router: Router,
     hasLeader: () => boolean,
     unreadMsMax: number,
     memory: RequestMemory,
@@ -55,7 +55,7 @@ export class GrpcServer {
   ) {
     this.#memory = memory
     this.#guard = guard
-    this.#route = route
+    this.#router = router
     this.#unreadMsMax = unreadMsMax
     this.#streams = new OpenStreams(hasLeader)
   }
@@ -96,7 +96,7 @@ export class GrpcServer {
       const needsLeader = headers['hasleader'] === 'true'
       if (needsLeader) this.#streams.checkLeader()
       // The message has mostly come with the headers: after this, it is here.
-      const endpoint = await this.#route(name, { headers, socket })
+      const endpoint = await this.#router.find(name, { headers, socket })
       this.#names.set(path, name)
       if ((endpoint.isStream || waiting.has(name)) && !stream.keepOpen()) throw tooManyStreams
       if (endpoint.isStream) {
@@ -116,6 +116,7 @@ export class GrpcServer {
       }
       stream.end(succeeded)
     } catch (error) {
+      if (!stream.isClosed) this.#router.onFailed?.(error)
       const outcome = trailersOf(toEtcdError(error))
       call.release()
       await unsent.allowAnswer()

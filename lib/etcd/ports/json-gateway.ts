@@ -36,7 +36,7 @@ export function answersPath(path: string): boolean {
 
 /** Answers a request for a path of this API. A response is ended if the client reads none of it for `unreadMsMax`. */
 export async function serveJson(
-  route: Router,
+  router: Router,
   node: NodeView,
   request: IncomingMessage,
   readBody: ReadBody,
@@ -51,7 +51,7 @@ export async function serveJson(
     if (!prefix.test(path)) return void response.end(JSON.stringify(pages[path]!(node, response)))
     const name = callAt(path)
     if (request.method !== 'POST') throw new EtcdError('unimplemented', 'use POST')
-    const endpoint = await route(name, request)
+    const endpoint = await router.find(name, request)
     const isSecure = request.socket instanceof TLSSocket
     const context = { timeout: timeoutMsDefault, signal: ended.signal, isSecure }
     const sent = await readBody()
@@ -81,6 +81,7 @@ export async function serveJson(
     await endpoint.json(only(body), send, context)
     response.end()
   } catch (error) {
+    if (!ended.signal.aborted) router.onFailed?.(error)
     const { status, body } = errorOf(error, response.headersSent)
     request.resume()
     if (response.headersSent) return void response.end(`${JSON.stringify(body)}\n`)

@@ -14,7 +14,7 @@ export const webSocketPaths: readonly string[] = [...callOfPath.keys()].map(path
 
 /** Serves a call on a WebSocket. `texts` is a stream of whole messages, and `left` aborts when the client has left. */
 export async function serveWebSocket(
-  route: Router,
+  router: Router,
   { headers, socket, url = '' }: IncomingMessage,
   texts: Duplex,
   left: AbortSignal
@@ -22,7 +22,7 @@ export async function serveWebSocket(
   const send = (text: string): Promise<void> => new Promise(resolve => texts.write(text, () => resolve()))
   let isStream = false
   try {
-    const endpoint = await route(callAt(url), { headers: withLogin(headers), socket })
+    const endpoint = await router.find(callAt(url), { headers: withLogin(headers), socket })
     const context = { timeout: timeoutMsDefault, signal: left, isSecure: socket instanceof TLSSocket }
     isStream = endpoint.isStream
     if (endpoint.isStream)
@@ -33,7 +33,10 @@ export async function serveWebSocket(
         break
       }
   } catch (error) {
-    if (!left.aborted) await send(JSON.stringify(errorOf(error, isStream).body))
+    if (!left.aborted) {
+      router.onFailed?.(error)
+      await send(JSON.stringify(errorOf(error, isStream).body))
+    }
   }
   texts.end()
 }

@@ -49,7 +49,7 @@ export class FrameReader {
     if (this.#bytes[this.#start] !== 0) throw unimplemented('compressed messages')
     const end = start + this.#bytes.readUInt32BE(start - 4)
     if (end - this.#start > this.#messageBytesMax)
-      throw new EtcdError('resourceExhausted', 'etcdserver: request is too large')
+      throw new EtcdError('resourceExhausted', 'etcdserver: request is too large', 'TOO_LARGE')
     if (end > this.#end) return null
     const message = this.#bytes.subarray(start, end)
     if (end === this.#end) this.clear()
