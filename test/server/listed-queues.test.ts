@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { realEnv } from '../../lib/base/process/real-env.ts'
-import { ListedQueues, listedQueuesMax, listsMax, placeKeptMs } from '../../lib/server/http/listed-queues.ts'
-import type { QueueSummary } from '../../lib/server/http/queue-census.ts'
+import { ListedQueues, listedQueuesMax, listsMax, placeKeptMs } from '../../lib/server/http/queues/listed-queues.ts'
+import type { QueueSummary } from '../../lib/server/http/queues/queue-census.ts'
 import { nodeItself } from '../../lib/state/kv/auth/rights.ts'
 
 function queueOf(number: number): QueueSummary {

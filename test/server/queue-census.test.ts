@@ -7,7 +7,7 @@ import { keyBytes, keyText } from '../../lib/protocol/kv/key-text.ts'
 import { readScan } from '../../lib/protocol/kv/queries.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
 import { dueTimeOf, rankOf } from '../../lib/queue/format/queue-keys.ts'
-import { QueueCensus } from '../../lib/server/http/queue-census.ts'
+import { QueueCensus } from '../../lib/server/http/queues/queue-census.ts'
 import type { KeyObserver } from '../../lib/state/kv/table/state-table.ts'
 
 /** Keys in memory, whose scans answer in a later turn. */

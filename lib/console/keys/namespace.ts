@@ -1,6 +1,6 @@
 // The namespace whose locks or queues a view shows.
 import { useEffect, useState } from 'preact/hooks'
-import type { NamespaceRow } from '../../server/http/queue-row.ts'
+import type { NamespaceRow } from '../../server/http/queues/queue-row.ts'
 import { displayKey, fromPath, type StoredKey, splitPath } from './key-path.ts'
 
 /** The namespace that the user has typed, or else that of the address (`NAMESPACE/…`), or else the first offered. */

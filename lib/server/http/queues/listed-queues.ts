@@ -7,13 +7,13 @@
 // Each user has a list of its own, chosen from the queues that it may see. With one list for all users, the queues of
 // one tenant would displace those of another, who could also tell from that how many there are.
 
-import type { Env } from '../../base/env.ts'
-import { turnMs } from '../../base/follow-ups.ts'
-import { inTurns } from '../../base/in-turns.ts'
-import { toPromise } from '../../base/process/to-promise.ts'
-import type { QueueStats } from '../../queue/store/job-listing.ts'
-import { maySeeUsage } from '../../state/kv/auth/refusals.ts'
-import type { Rights } from '../../state/kv/auth/rights.ts'
+import type { Env } from '../../../base/env.ts'
+import { turnMs } from '../../../base/follow-ups.ts'
+import { inTurns } from '../../../base/in-turns.ts'
+import { toPromise } from '../../../base/process/to-promise.ts'
+import type { QueueStats } from '../../../queue/store/job-listing.ts'
+import { maySeeUsage } from '../../../state/kv/auth/refusals.ts'
+import type { Rights } from '../../../state/kv/auth/rights.ts'
 import type { QueueSummary } from './queue-census.ts'
 
 export const listedQueuesMax = 100

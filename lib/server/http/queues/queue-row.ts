@@ -1,5 +1,5 @@
 // The answer of `/queues`, which the console reads too.
-import type { QueueStats } from '../../queue/store/job-listing.ts'
+import type { QueueStats } from '../../../queue/store/job-listing.ts'
 
 export interface NamespaceRow {
   /** The prefix of the namespace; absent if there is none, or if it is not valid UTF-8. */

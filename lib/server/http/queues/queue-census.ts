@@ -10,17 +10,17 @@
 //
 // Memory and time grow with the number of queues that exist, so a request visits them in short turns.
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
-import { toPromise } from '../../base/process/to-promise.ts'
-import type { ObservableKeys } from '../../node/server-machine.ts'
-import { reservedKeyPattern } from '../../protocol/kv/fields.ts'
-import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
-import { packScan } from '../../protocol/kv/queries.ts'
-import { readPageContent } from '../../protocol/kv/read-page.ts'
-import { nodeCaller } from '../../protocol/record.ts'
-import { dueTimeOf, sections, splitQueueKey } from '../../queue/format/queue-keys.ts'
-import type { QueueStats } from '../../queue/store/job-listing.ts'
-import { QueueTally } from '../../queue/store/queue-tally.ts'
-import type { ScanPage } from '../../state/state-machine.ts'
+import { toPromise } from '../../../base/process/to-promise.ts'
+import type { ObservableKeys } from '../../../node/server-machine.ts'
+import { reservedKeyPattern } from '../../../protocol/kv/fields.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
+import { packScan } from '../../../protocol/kv/queries.ts'
+import { readPageContent } from '../../../protocol/kv/read-page.ts'
+import { nodeCaller } from '../../../protocol/record.ts'
+import { dueTimeOf, sections, splitQueueKey } from '../../../queue/format/queue-keys.ts'
+import type { QueueStats } from '../../../queue/store/job-listing.ts'
+import { QueueTally } from '../../../queue/store/queue-tally.ts'
+import type { ScanPage } from '../../../state/state-machine.ts'
 
 /** A queue that has jobs, workers or other keys. */
 export interface QueueSummary extends QueueStats {

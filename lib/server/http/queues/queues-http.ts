@@ -1,12 +1,12 @@
 // `/queues`: the job queues of all namespaces with their counts, for the command line and the console.
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { jsonOfBytes } from '../../node/json-entry.ts'
-import { keyBytes } from '../../protocol/kv/key-text.ts'
-import { splitQueueKey } from '../../queue/format/queue-keys.ts'
-import { queryOf } from './data-request.ts'
+import { jsonOfBytes } from '../../../node/json-entry.ts'
+import { keyBytes } from '../../../protocol/kv/key-text.ts'
+import { splitQueueKey } from '../../../queue/format/queue-keys.ts'
+import { queryOf } from '../data-request.ts'
+import { sendJson } from '../reply.ts'
 import type { QueueSummary } from './queue-census.ts'
 import type { NamespaceRow, QueueRow } from './queue-row.ts'
-import { sendJson } from './reply.ts'
 
 export interface Census {
   readonly queues: readonly QueueSummary[]
