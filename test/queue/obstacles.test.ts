@@ -15,13 +15,13 @@ async function fillQuota({ sim, db }: SimQueue): Promise<void> {
 
 void t.test('a full quota shortens an error by its bytes, also if `onDead` adds one', async t => {
   const q = await SimQueue.start(t)
-  const kept = { x: 53, 失: 17, '😀': 13, '\u0001': 8 }
+  const kept = { x: 50, 失: 16, '😀': 12, '\u0001': 8 }
   await q.sim.end(Promise.all(Object.keys(kept).map(id => q.queue.add(0, { id }))))
   await fillQuota(q)
   q.work(({ id }) => fail(id.repeat(200)), { attempts: 2, backoff: 0, onDead: () => fail('y'.repeat(500)) })
   await q.untilStarted(8, 1000)
   for (const [id, count] of Object.entries(kept))
-    t.has(await q.sim.end(q.queue.get(id)), { state: 'dead', error: `Error: ${id.repeat(count)}` })
+    t.has(await q.sim.end(q.queue.get(id)), { state: 'dead', error: `Error: ${id.repeat(count)}...` })
 })
 
 void t.test('a dead run waits for room until the next run is due, which then starts on time', async t => {

@@ -1,6 +1,6 @@
 // Describes what a function of the application has thrown, together with its causes.
 import { isError } from './errors.ts'
-import { stringOfThrown } from './message-text.ts'
+import { shorten, stringOfThrown } from './message-text.ts'
 
 const causesMax = 5
 
@@ -14,11 +14,20 @@ export function textWithCauses(thrown: unknown, lengthMax: number): string {
       for (const next of [cause, ...(Array.isArray(errors) ? (errors as unknown[]) : [])])
         if (next !== undefined && next !== null && chain.size <= causesMax) chain.add(next)
     }
-    // Each error gets an equal share of the length, so that a long message leaves room for its causes.
-    return Array.from(chain, each => textOf(each).slice(0, lengthMax / chain.size)).join('; caused by ')
+    const texts = Array.from(chain, textOf)
+    const share = shareOf(texts, lengthMax)
+    return texts.map(text => (text.length > share ? shorten(text, share - '...'.length) : text)).join('; caused by ')
   } catch {
     return stringOfThrown(thrown)
   }
+}
+
+/** How long each text may be. A long message leaves room for its causes, and gets the room that they do not need. */
+function shareOf(texts: readonly string[], lengthMax: number): number {
+  const lengths = texts.map(({ length }) => length).sort((one, other) => other - one)
+  let room = lengthMax
+  while (lengths.length > 1 && lengths.at(-1)! <= room / lengths.length) room -= lengths.pop()!
+  return Math.floor(room / lengths.length)
 }
 
 /** Returns undefined if the value has no stack, or if its getter throws. */

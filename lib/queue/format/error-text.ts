@@ -25,11 +25,11 @@ export function describeFailure(thrown: unknown): Pick<JobHeader, 'stack'> & { r
 /** Keeps only as much of the error as a full quota accepts. That counts the bytes of its JSON, and not characters. */
 export function withShortError<Job extends JobHeader>(job: Job): Job {
   if (job.error === null) return job
-  let [error, bytes] = ['', 0]
+  let [beginning, bytes] = ['', 0]
   for (const character of job.error) {
     bytes += encodeText(JSON.stringify(character)).length - '""'.length
-    if (bytes > shortErrorBytes) break
-    error += character
+    if (bytes > shortErrorBytes) return { ...job, error: `${beginning}...`, stack: undefined }
+    if (bytes <= shortErrorBytes - '...'.length) beginning += character
   }
-  return { ...job, error, stack: undefined }
+  return { ...job, stack: undefined }
 }
