@@ -2,13 +2,14 @@
 //
 // The rule: a correction changes all its rows if each is as the administrator has seen it, and otherwise none.
 // `judgeCorrection` decides that, for the leader and for a preview.
-import { hash } from 'node:crypto'
+import { sha256 } from '../base/checksum/sha256.ts'
+import { encodeText } from '../client/values/encoding.ts'
 import { nestingMax, packValue } from '../protocol/machine/values.ts'
 import { type CorrectionName, callKind } from './calls.ts'
 import type { TableChange } from './changes.ts'
 import { type MachineChannel, sendCommand } from './client.ts'
 import type { CommandCaller, RowKey } from './definition.ts'
-import { tagged } from './tagged-json.ts'
+import { base64Of, tagged } from './tagged-json.ts'
 
 /** The fingerprint of a value, or null for a row that does not exist. */
 export type RowFingerprint = string | null
@@ -38,7 +39,7 @@ export function rowFingerprintOf(value: unknown): RowFingerprint {
     typeof each !== 'object' || each === null || Array.isArray(each)
       ? each
       : Object.fromEntries(Object.entries(each).sort(([one], [other]) => (one < other ? -1 : 1)))
-  return hash('sha256', JSON.stringify(tagged(value), sorted), 'base64').slice(0, 22)
+  return base64Of(sha256(encodeText(JSON.stringify(tagged(value), sorted)))).slice(0, 22)
 }
 
 export function rowCorrectionOf({ table, key, value, previous }: TableChange): RowCorrection {
