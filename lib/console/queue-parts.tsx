@@ -1,8 +1,10 @@
 // The groups and the schedules of one job queue. Reading them takes time in proportion to the number of jobs, so they
 // are refreshed seldom, and after each change that the user makes.
 import { formatDuration, parseDuration } from '../base/text/duration-text.ts'
+import type { Store } from '../client/client.ts'
 import type { GroupStats, JobGroupLimits, JobQueue, JobState } from '../queue/queue.ts'
 import { jobStates } from '../queue/store/job-listing.ts'
+import { listForChanges } from '../queue/store/listed-jobs.ts'
 import { type Act, cancellation } from './elements/action.tsx'
 import { Button, LoadNotice, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
@@ -74,13 +76,14 @@ export function QueueGroups({ queue, act, showJobs, empty }: GroupsProps) {
   )
 }
 
-export function QueueSchedules({ queue, act }: PartProps) {
-  const { data, error } = usePolling(() => queue.schedules(), refreshMs, [])
+export function QueueSchedules({ queue, keys, act }: PartProps & { readonly keys: Store<Uint8Array> }) {
+  const load = () => listForChanges(keys, async () => ({ jobs: await queue.schedules() }))
+  const { data, error } = usePolling(load, refreshMs, [])
   return (
     <>
       <LoadNotice data={data} error={error} />
       <Table columns={['Schedule', 'Runs', 'Next run', '']}>
-        {(data ?? []).map(({ id, every, cron, timeZone, state, time }) => (
+        {data?.jobs.map(({ id, every, cron, timeZone, state, time, change }) => (
           <tr key={id}>
             <td>{id}</td>
             <td>{every === undefined ? `${cron} (${timeZone})` : `every ${formatDuration(every)}`}</td>
@@ -88,18 +91,23 @@ export function QueueSchedules({ queue, act }: PartProps) {
             {act && (
               <td>
                 {state === 'delayed' && (
-                  <Button text="Run now" click={() => act(`Run ${id} now`, () => queue.runNow(id))} />
+                  <Button
+                    text="Run now"
+                    click={() => act(`Run ${id} now`, () => change(staged => staged.runNow(id)))}
+                  />
                 )}
                 <Button
                   text="Remove"
-                  click={() => act(`Remove ${id}`, () => queue.unschedule(id), `Remove the schedule ${id}?`)}
+                  click={() =>
+                    act(`Remove ${id}`, () => change(staged => staged.unschedule(id)), `Remove the schedule ${id}?`)
+                  }
                 />
               </td>
             )}
           </tr>
         ))}
       </Table>
-      {data?.length === 0 && <p class="quiet">This queue has no schedule.</p>}
+      {data?.jobs.length === 0 && <p class="quiet">This queue has no schedule.</p>}
     </>
   )
 }

@@ -2,7 +2,7 @@
 
 import { formatSize, parseSize } from '../base/text/size-text.ts'
 import type { QuotaInfo } from '../client/client.ts'
-import { submitting, useAction } from './elements/action.tsx'
+import { askAboutCurrent, refuseChanged, submitting, useAction } from './elements/action.tsx'
 import { Button, LoadNotice, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
@@ -22,7 +22,12 @@ export function QuotasView({ session: { db } }: ViewProps) {
   )
   const remove = ({ prefix }: QuotaInfo): void => {
     const name = `Delete ${quotaText(prefix)}`
-    act(name, () => db.quotas.delete(prefix), `${name}? The keys stay.`)
+    const readQuestion = async (): Promise<string> => {
+      const { maxBytes, maxKeys } =
+        (await db.quotas.list()).find(each => toPath(each.prefix) === toPath(prefix)) ?? refuseChanged()
+      return `${name}? The keys stay.\nBytes: ${maxBytes ?? 'no limit'}, keys: ${maxKeys ?? 'no limit'}`
+    }
+    act(name, () => askAboutCurrent(readQuestion).then(() => db.quotas.delete(prefix)))
   }
   return (
     <>

@@ -321,7 +321,7 @@ t.test('the actions of the console', { skip }, async t => {
     await page.fill('[name=keys]', '8')
     await page.answer(false)
     await page.click('Delete')
-    t.strictSame(await questions(), ['Delete the quota of orders/? The keys stay.'])
+    t.strictSame(await questions(), ['Delete the quota of orders/? The keys stay.\nBytes: 4096, keys: 7'])
     await page.click('Set quota')
     await page.shows('0 of 8')
     t.equal((await db.quotas.list())[0]?.maxBytes, null)

@@ -74,7 +74,7 @@ t.test('the console beside other clients', { skip }, async t => {
     await agreedAfter('Revoke', () => replace('svc/last', 'svc/later'))
     await page.shows('Nothing was done')
     t.equal(await db.count({ prefix: 'svc/' }), 30, 'a change beyond the named keys counts too')
-    t.match(await agreedAfter('Revoke', async () => {}), /delete 30 keys\?(\nsvc\/\d+){20}\n…$/)
+    t.match(await agreedAfter('Revoke', async () => {}), /delete 30 keys\?(\nsvc\/\d+){20}\n… and 10 further lines$/)
     await page.shows('No application has a lease')
     t.equal(await db.count({ prefix: 'svc/' }), 0)
   })
@@ -148,26 +148,107 @@ t.test('the console beside other clients', { skip }, async t => {
     await page.shows('does not exist')
   })
 
-  await t.test('a job is deleted only if it is the one that the question has named', async t => {
-    const mails = createQueue(db, 'mail')
-    const replace = (to: string) => () => mails.add(to, { id: 'reminder', replace: true })
-    await replace('ada')()
-    await open('queues//mail')
-    await page.shows('"ada"')
-    t.equal(await askedAfter(replace('bob'), 'Delete'), 'Delete the waiting job reminder?\n"bob"')
-    await agreedAfter('Delete', replace('eve'))
+  /** Returns when the page has refused the action of this button, because of a change during its question. */
+  const refusedAfter = async (button: string, change: () => Promise<unknown>): Promise<string> => {
+    const asked = await agreedAfter(button, change)
     await page.shows('Nothing was done')
-    t.equal((await mails.get('reminder'))?.data, 'eve')
+    await page.click('Dismiss')
+    return asked
+  }
+
+  await t.test('a job is changed only if it is the one that the page has shown', async t => {
+    const mails = createQueue(db, 'mail')
+    const long = 'x'.repeat(90)
+    const replace = (to: string, delay?: string) => () => mails.add(to, { id: 'reminder', replace: true, delay })
+    const shows = (text: string) => until(`${text} in the list`, async () => String(await textsOf('li')).includes(text))
+    await replace(`${long} ada`)()
+    await open('queues//mail')
+    await page.click('Show data')
+    await refusedAfter('Delete', replace(`${long} bob`))
+    t.equal((await mails.get('reminder'))?.data, `${long} bob`)
+
+    await replace('early', '1h')()
+    await page.click('1 delayed')
+    await shows('early')
+    await page.evaluate('held = []')
+    await replace('eve', '2h')()
+    await page.click('Run now')
+    await release()
+    await page.shows('Run reminder now: Nothing was done')
+    await shows('eve')
+    await page.click('Run now')
 
     const finished = new AbortController()
     const worker = mails.work(async () => void (await once(finished.signal, 'abort')), { onError: () => {} })
     await page.click('1 active')
     await page.shows('Cancel')
-    const asked = await askedAfter(replace('later'), 'Cancel')
-    t.equal(asked, 'Cancel the job reminder, and delete its replacement?\n"eve"')
+    t.equal(await refusedAfter('Cancel', replace('later')), 'Cancel the job reminder?\n"eve"')
+    t.equal(await askedAfter(async () => {}, 'Cancel'), 'Cancel the job reminder, and delete its replacement?\n"eve"')
+    await page.click('1 delayed')
+    await shows('later')
+    await refusedAfter('Delete', replace('latest'))
+    await shows('latest')
+    await agreedAfter('Delete', async () => {})
+    await page.shows('Delete reminder: done.')
+    t.equal((await mails.get('reminder'))!.replacement, undefined)
     const stopped = worker.stop()
     finished.abort()
     await stopped
+  })
+
+  await t.test('a schedule is removed only as it was declared, however often it runs meanwhile', async t => {
+    const upkeep = createQueue(db, 'upkeep')
+    const declare = (data: string, every: string) => () => upkeep.schedule('purge', data, { every })
+    const changes = [
+      declare('logs', '2h'),
+      declare('orders', '2h'),
+      () => upkeep.unschedule('purge').then(declare('orders', '2h'))
+    ]
+    await declare('logs', '1h')()
+    await open('queues//upkeep')
+    await page.shows('upkeep\n1 waiting')
+    const list = async (): Promise<void> => {
+      await page.click('groups')
+      await page.click('schedules')
+    }
+    for (const change of changes) {
+      await list()
+      await refusedAfter('Remove', change)
+      t.equal((await upkeep.schedules()).length, 1)
+    }
+    await list()
+    await agreedAfter('Remove', async () => {
+      const worker = upkeep.work(() => {})
+      await until('the end of a run', async () => (await upkeep.get('purge'))?.state === 'delayed')
+      await worker.stop()
+    })
+    await page.shows('Remove purge: done.')
+    t.strictSame(await upkeep.schedules(), [])
+  })
+
+  await t.test('a quota is deleted only with the limits that the question has named', async t => {
+    await db.quotas.set('orders/', { maxKeys: 5 })
+    await open('quotas')
+    await page.shows('0 of 5')
+    await refusedAfter('Delete', () => db.quotas.set('orders/', { maxKeys: 6 }))
+    t.equal((await db.quotas.list()).length, 1)
+  })
+
+  await t.test('Locks leads to the lease that frees a lock, although the list of leases is cut before it', async t => {
+    // The leases of the 1,000 sessions come before this one.
+    const lock = await db.lock('billing', { ttl: '2m' })
+    const [{ leaseId } = { leaseId: 0 }] = await db.holders('lock', 'billing')
+    await open('leases')
+    await page.shows('The list is cut after 200 leases')
+    t.notMatch(await page.text(), /billing/)
+    await page.click('Locks')
+    await page.shows('billing')
+    await page.click(`lease ${leaseId}`)
+    await page.shows('lock billing (held by')
+    await agreedAfter('Revoke', async () => {})
+    await page.shows(`No lease has the id ${leaseId}.`)
+    t.strictSame(await db.holders('lock', 'billing'), [])
+    await lock.release()
   })
 
   await t.test('an action on all jobs counts them, and spares those that arrive during its question', async t => {

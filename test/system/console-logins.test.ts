@@ -233,6 +233,11 @@ t.test('a login and its permissions change under an open page', { skip }, async 
   const page = await OpenedPage.open(t, chromiumFile!, `http://${cluster.address('n1')}/#/keys/at/hr/layoffs/17`)
   const address = (): Promise<unknown> => page.evaluate('location.hash')
   const editorText = (): Promise<unknown> => page.evaluate("document.querySelector('textarea')?.value")
+  const withoutReloads = `
+    reloadTimes = []
+    dispatchNow = EventTarget.prototype.dispatchEvent
+    EventTarget.prototype.dispatchEvent = () => reloadTimes.push(performance.now())`
+  const withReloads = 'EventTarget.prototype.dispatchEvent = dispatchNow'
   const goBack = (): Promise<unknown> =>
     page.evaluate(
       "new Promise(resolve => (addEventListener('popstate', () => setTimeout(resolve, 50)), history.back()))"
@@ -284,12 +289,17 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     const { auth } = db
     await page.evaluate("location.hash = '#/keys/at/team-a/note'")
     await page.shows('Created at')
+    // The page would otherwise read the roles again, and replace the view with a refusal.
+    await page.evaluate(withoutReloads)
     await auth.revokeRole('ada', 'team')
     await page.click('History')
     const faults = async (): Promise<number> => ((await textsOf(page, 'main .bad')) as string[]).length
     await until('the refusals of the entry and its history', async () => (await faults()) === 2)
     await auth.grantRole('ada', 'team')
     await until('the end of the refusals', async () => (await faults()) === 0)
+    await page.evaluate(withReloads)
+    const hasty = await page.evaluate('reloadTimes.filter((time, at) => time - reloadTimes[at - 1] < 2_000)')
+    t.strictSame(hasty, [], 'denials in a row cause one reload')
     await page.fill('textarea', 'changed')
     await page.click('Save')
     await page.shows('Compare')
@@ -297,11 +307,12 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     t.equal((await db.get('team-a/note'))?.value, 'changed')
   })
 
-  await t.test('"Try again" ends a refusal as soon as the role is back', async t => {
+  await t.test('"Try again" appears in the open view, and ends a refusal as soon as the role is back', async t => {
     // The page would also read the roles again after a minute.
     await page.evaluate('timeNow = setTimeout; setTimeout = (run, ms) => (ms === 60_000 ? 0 : timeNow(run, ms))')
-    await db.auth.revokeRole('ada', 'team')
     await page.click('Locks')
+    await page.shows('No client holds a lock')
+    await db.auth.revokeRole('ada', 'team')
     await page.shows('This needs the permission read')
     await db.auth.grantRole('ada', 'team')
     await page.click('Try again')
@@ -310,11 +321,23 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     await page.evaluate('setTimeout = timeNow')
   })
 
+  await t.test('Traffic, which loads from each member, notices a revoked role too', async t => {
+    await db.auth.grantRole('ada', 'root')
+    await page.evaluate('setTimeout = (run, ms) => (ms === 60_000 ? 0 : timeNow(run, ms))')
+    await page.click('Traffic')
+    await page.shows('All nodes')
+    await db.auth.revokeRole('ada', 'root')
+    await page.shows('Try again')
+    t.match(await page.text(), /This needs the permission admin/)
+    await page.evaluate('setTimeout = timeNow')
+  })
+
   await t.test('a refusal in the last row of jobs appears in the window, and ends with the login', async t => {
     const mails = createQueue(db.namespace('team-a/'), 'mail')
     for (let at = 10; at < 30; at++) await mails.add({}, { id: `job-${at}` })
     await page.evaluate("location.hash = '#/queues/team-a%2F/mail'")
     await page.shows('job-29')
+    await page.evaluate(withoutReloads)
     await db.auth.revokeRole('ada', 'team')
     await page.answer(true)
     await page.evaluate(
@@ -322,6 +345,7 @@ t.test('a login and its permissions change under an open page', { skip }, async 
     )
     await page.shows('Delete job-29: ')
     t.ok(await page.isInWindow('footer .bad'))
+    await page.evaluate(withReloads)
     await page.click('Log out')
     await logIn(page, 'root', password)
     t.notMatch(await page.text(), /job-29/)

@@ -3,7 +3,7 @@ import { type ComponentChildren, createContext } from 'preact'
 import { useContext, useEffect, useMemo, useState } from 'preact/hooks'
 import { errorText } from '../../base/errors/usage-error.ts'
 import { Button } from './components.tsx'
-import { visibleText } from './format.ts'
+import { firstLines, visibleText } from './format.ts'
 import { reloadViews } from './polling.ts'
 
 /** Does the work after the user has confirmed `question`. `name` is an imperative, such as `Delete the job 7`. */
@@ -16,15 +16,19 @@ const linesMax = 21
 
 /** Cancels the action unless the user agrees. */
 export function ask(question: string): void {
-  if (!confirm(visibleText(question))) throw cancellation
+  if (!confirm(visibleText(firstLines(question.split('\n'), linesMax)))) throw cancellation
+}
+
+/** Ends each action whose subject is no longer what the user has seen. */
+export function refuseChanged(subject = 'it', remedy = 'Check it, and try again.'): never {
+  throw new Error(`Nothing was done, because ${subject} has changed. ${remedy}`)
 }
 
 /** For work that no revision can guard: the question names what is there now, and must still apply after the answer. */
-export async function askAboutCurrent(readQuestion: () => Promise<string>, remedy = 'Try again.'): Promise<void> {
+export async function askAboutCurrent(readQuestion: () => Promise<string>, remedy?: string): Promise<void> {
   const question = await readQuestion()
-  const lines = question.split('\n')
-  ask(lines.length > linesMax ? [...lines.slice(0, linesMax), '…'].join('\n') : question)
-  if ((await readQuestion()) !== question) throw new Error(`Nothing was done, because it has changed. ${remedy}`)
+  ask(question)
+  if ((await readQuestion()) !== question) refuseChanged('it', remedy)
 }
 
 interface Outcome {

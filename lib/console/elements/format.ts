@@ -13,6 +13,11 @@ export function countText(count: number, noun: string): string {
   return `${formatNumber(count)} ${noun}${count === 1 ? '' : 's'}`
 }
 
+export function firstLines(lines: readonly string[], countMax: number): string {
+  const rest = lines.length - countMax
+  return [...lines.slice(0, countMax), ...(rest > 0 ? [`… and ${countText(rest, 'further line')}`] : [])].join('\n')
+}
+
 /** The bytes as text, with a byte order mark if they begin with one; null if they are not valid UTF-8. */
 export function textOrNull(bytes: Uint8Array): string | null {
   try {

@@ -1,5 +1,6 @@
 // Hooks that load data and refresh them while the page is visible.
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { hasCode } from '../../base/errors/errors.ts'
 import { errorText } from '../../base/errors/usage-error.ts'
 
 export interface Loaded<T> {
@@ -10,10 +11,18 @@ export interface Loaded<T> {
 
 const retryMs = 1_000
 const reloads = new EventTarget()
+let pausedUntil = 0
 
 /** Repeats each periodic load now. */
 export function reloadViews(): void {
   reloads.dispatchEvent(new Event('reload'))
+}
+
+/** A denial shows that the user's roles have changed. The reload repeats the denied load too, so it needs a pause. */
+export function reloadAfterDenial(error: unknown): void {
+  if (!hasCode(error, 'PERMISSION_DENIED') || performance.now() < pausedUntil) return
+  pausedUntil = performance.now() + 3 * retryMs
+  reloadViews()
 }
 
 /**
@@ -46,6 +55,7 @@ export function usePolling<T>(
       } catch (error) {
         if (!control.signal.aborted) setLoaded(({ data }) => ({ data, error: errorText(error) }))
         runAfter(retryMs)
+        reloadAfterDenial(error)
       }
     }
     void run()

@@ -61,7 +61,7 @@ function withoutSpace(json: string): string {
   return replaceOutsideStrings(json, /\s+/, () => '')
 }
 
-function replaceOutsideStrings(json: string, pattern: RegExp, replace: (found: string) => string): string {
+export function replaceOutsideStrings(json: string, pattern: RegExp, replace: (found: string) => string): string {
   const parts = new RegExp(`"[^"\\\\]*(?:\\\\.[^"\\\\]*)*"|${pattern.source}`, 'g')
   return json.replaceAll(parts, found => (found.startsWith('"') ? found : replace(found)))
 }

@@ -78,7 +78,7 @@ interface EditorProps extends EntryViewProps {
 }
 
 function Editor({ session, name, entry }: EditorProps) {
-  const [draft, setDraft] = useDraft(name)
+  const [draft, setDraft] = useDraft<typeof entry>(name)
   // An edit keeps the form of the value with which it began.
   const base = draft === null ? entry : draft.base
   const stored = base === null ? '' : textOrNull(base.value)

@@ -1,17 +1,16 @@
 // The edit that has not been saved. It lives outside the editor, so that its user finds it again after a new login.
 import { useState } from 'preact/hooks'
-import type { Entry } from '../../client/client.ts'
 import { displayKey, type StoredKey, toPath } from './key-path.ts'
 
-/** The edited text, and the entry that it is based on. */
-type Draft = { readonly text: string; readonly base: Entry<Uint8Array> | null }
+/** The edited text, and the entry or row that it is based on. */
+type Draft<Base = unknown> = { readonly text: string; readonly base: Base }
 
 let unsaved: { readonly key: StoredKey; readonly draft: Draft } | null = null
 
-export function useDraft(key: StoredKey): readonly [Draft | null, (draft: Draft | null) => void] {
+export function useDraft<Base>(key: StoredKey): readonly [Draft<Base> | null, (draft: Draft<Base> | null) => void] {
   const isOwn = (): boolean => unsaved !== null && toPath(unsaved.key) === toPath(key)
-  const [draft, setDraft] = useState(isOwn() ? unsaved!.draft : null)
-  const change = (next: Draft | null): void => {
+  const [draft, setDraft] = useState(isOwn() ? (unsaved!.draft as Draft<Base>) : null)
+  const change = (next: Draft<Base> | null): void => {
     if (next !== null || isOwn()) unsaved = next && { key, draft: next }
     setDraft(next)
   }

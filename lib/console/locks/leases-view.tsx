@@ -25,11 +25,12 @@ interface ShownLease extends LeaseInfo {
   readonly keys: readonly StoredKey[] | null
 }
 
-export function LeasesView({ session }: ViewProps) {
+/** `path` is the id of the only lease to show, or empty. */
+export function LeasesView({ session, path }: ViewProps) {
   // Other permissions show other keys.
   const known = useMemo(() => new Map(), [JSON.stringify(session.access.readable)])
-  const load = async () => (await firstLeases(session, known).catch(ignoreDenial)) ?? ('denied' as const)
-  const { data, error } = usePolling(load, 2_000, [known])
+  const loadAll = async () => (await firstLeases(session, known).catch(ignoreDenial)) ?? ('denied' as const)
+  const { data, error } = usePolling(path === '' ? loadAll : () => oneLease(session, path), 2_000, [known, path])
   if (data === 'denied') return <Refusal permission="admin" />
   if (data === null) return <LoadNotice data={data} error={error} />
   const { leases, isCut } = data
@@ -37,8 +38,15 @@ export function LeasesView({ session }: ViewProps) {
     <section class="card">
       <h2>Leases</h2>
       <Fault text={error} />
-      {isCut && <p class="warn">The list is cut after {countText(leases.length, 'lease')}, and there may be more.</p>}
-      {!isCut && leases.length === 0 && <p class="quiet">No application has a lease.</p>}
+      {isCut && (
+        <p class="warn">
+          The list is cut after {countText(leases.length, 'lease')}, and there may be more. Locks shows the lease of
+          each holder.
+        </p>
+      )}
+      {!isCut && leases.length === 0 && (
+        <p class="quiet">{path ? `No lease has the id ${path}.` : 'No application has a lease.'}</p>
+      )}
       <ul class="changes">
         {leases.map(lease => (
           <Lease key={lease.idText ?? lease.id} session={session} lease={lease} />
@@ -46,6 +54,11 @@ export function LeasesView({ session }: ViewProps) {
       </ul>
     </section>
   )
+}
+
+async function oneLease({ db }: ConsoleSession, id: string): ReturnType<typeof firstLeases> {
+  const lease = await db.leases.ttl(Number.isSafeInteger(Number(id)) ? Number(id) : id, { keys: true })
+  return { leases: lease === null ? [] : [{ keys: null, ...lease }], isCut: false }
 }
 
 /**

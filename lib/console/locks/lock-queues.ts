@@ -7,6 +7,8 @@ import { displayKey, type StoredKey } from '../keys/key-path.ts'
 
 interface Contender extends Holder {
   readonly value: Uint8Array
+  /** Exact also above 2^53, where `leaseId` is rounded. */
+  readonly lease: string | number
   remaining?: number | undefined
 }
 
@@ -48,7 +50,7 @@ export async function loadQueues(db: Client<Uint8Array>, namespaces: readonly St
   const kinds = ['election', 'lock', 'semaphore'] as const
   const queues = (await Promise.all(namespaces.flatMap(place => kinds.map(kind => loadKind(db, place, kind))))).flat()
   const timed = queues.flatMap(({ holders }) => holders).slice(0, remainingMax)
-  const leases = await Promise.all(timed.map(({ leaseId }) => db.leases.ttl(leaseId).catch(() => null)))
+  const leases = await Promise.all(timed.map(({ lease }) => db.leases.ttl(lease).catch(() => null)))
   for (const [at, holder] of timed.entries()) holder.remaining = leases[at]?.remaining
   return queues
 }
@@ -70,7 +72,7 @@ async function loadKind(db: Client<Uint8Array>, place: StoredKey, kind: LockKind
     for (const { entry, group } of entries.toSorted((a, b) => a.entry.createRevision - b.entry.createRevision)) {
       const holds = kind === 'semaphore' ? group === 'h/' : holders.length === 0
       const contenders = holds ? holders : waiting
-      contenders.push({ ...holderOf(entry), value: entry.value })
+      contenders.push({ ...holderOf(entry), value: entry.value, lease: entry.leaseIdText ?? entry.leaseId })
     }
     return { namespace, kind, name, holders, waiting }
   })

@@ -53,7 +53,8 @@ function Queues({ session, namespace }: { readonly session: ConsoleSession; read
               <span class="line" key={holder.fencingToken}>
                 {kind === 'election' ? 'led by ' : 'held by '}
                 {holder.value.length > 0 && `${previewOf(holder.value)}, `}
-                {formatHolder(holder)}, token {holder.fencingToken}
+                {formatHolder(holder)}, token {holder.fencingToken},{' '}
+                <a href={`#/leases/${holder.lease}`}>lease {holder.lease}</a>
                 {holder.remaining !== undefined && `, ends in ${formatDuration(holder.remaining)} unless renewed`}
               </span>
             ))}

@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks'
 import { shorten } from '../../base/errors/message-text.ts'
 import type { ListingPage, ListingRequest } from '../../machine/administration.ts'
 import type { RowKey } from '../../machine/definition.ts'
+import { formatTaggedJson } from '../../machine/tagged-json.ts'
 import { Button, Dialog, LoadNotice, Table } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
 import { machineValueText } from './value-text.ts'
@@ -18,18 +19,25 @@ export function machineAddress(terms: Readonly<Record<string, string>>): string 
   return `#/machine?${new URLSearchParams(terms).toString()}`
 }
 
+export function rowAddress(table: string, key: RowKey): string {
+  return machineAddress({ kind: 'table', name: table, key: formatTaggedJson(key) })
+}
+
 interface ListingProps<Item> {
   /** The terms of the current address. */
   readonly terms: Readonly<Record<string, string>>
   readonly load: (position: Omit<ListingRequest, 'name'>) => Promise<ListingPage<Item>>
   readonly cellsOf: (item: Item) => ReadonlyMap<string, string>
+  /** Called only after a successful load. */
+  readonly caption?: () => ComponentChildren
 }
 
-export function Listing<Item extends { readonly key: RowKey }>({ terms, load, cellsOf }: ListingProps<Item>) {
+export function Listing<Item extends { readonly key: RowKey }>({ terms, load, cellsOf, caption }: ListingProps<Item>) {
   const { after, ...firstPage } = terms
   const { data: page, error } = usePolling(() => load({ after, limit: itemsPerPage }), 2_000, [])
   if (page === null || error !== null) return <LoadNotice data={page} error={error} />
-  const rows = page.items.map(item => ({ key: machineValueText(item.key), cells: cellsOf(item) }))
+  const hrefOf = ({ key }: Item) => (terms['kind'] === 'table' ? rowAddress(terms['name']!, key) : null)
+  const rows = page.items.map(item => ({ key: machineValueText(item.key), cells: cellsOf(item), href: hrefOf(item) }))
   const link = (text: string, target: typeof terms): ComponentChildren => (
     <a class="button plain" href={machineAddress(target)}>
       {text}
@@ -37,6 +45,7 @@ export function Listing<Item extends { readonly key: RowKey }>({ terms, load, ce
   )
   return (
     <>
+      {caption?.()}
       {rows.length > 0 ? <Rows rows={rows} /> : <p class="quiet">There are {after ? 'no more' : 'none'}.</p>}
       <div class="actions">
         {after !== undefined && link('First page', firstPage)}
@@ -49,10 +58,14 @@ export function Listing<Item extends { readonly key: RowKey }>({ terms, load, ce
 interface Row {
   readonly key: string
   readonly cells: ReadonlyMap<string, string>
+  /** The row of a table has its own page, and a task opens in a dialog. */
+  readonly href: string | null
 }
 
 function Rows({ rows }: { readonly rows: readonly Row[] }) {
-  const [opened, setOpened] = useState<Row | null>(null)
+  const [openedKey, setOpened] = useState<string | null>(null)
+  const opened = rows.find(({ key }) => key === openedKey)
+  const open = ({ key, href }: Row): unknown => (href === null ? setOpened(key) : (location.hash = href))
   const fields = [...new Set(rows.flatMap(({ cells }) => [...cells.keys()]))]
   const columns = fields.slice(0, columnsMax)
   return (
@@ -63,7 +76,7 @@ function Rows({ rows }: { readonly rows: readonly Row[] }) {
           {rows.map(row => (
             <tr key={row.key}>
               <td>
-                <button type="button" class="link" onClick={() => setOpened(row)}>
+                <button type="button" class="link" onClick={() => open(row)}>
                   {shorten(row.key, cellLengthMax)}
                 </button>
               </td>
@@ -76,7 +89,7 @@ function Rows({ rows }: { readonly rows: readonly Row[] }) {
           ))}
         </Table>
       </div>
-      {opened !== null && <WholeRow row={opened} close={() => setOpened(null)} />}
+      {opened !== undefined && <WholeRow row={opened} close={() => setOpened(null)} />}
     </>
   )
 }

@@ -5,6 +5,7 @@ import { textOfThrown } from '../../base/errors/message-text.ts'
 import type { HotKeysReport } from '../../server/clients/hot-keys.ts'
 import type { SlowLine } from '../../server/clients/slow-log.ts'
 import type { OperationTraffic, TrafficReport, TrafficSample } from '../../server/clients/traffic-history.ts'
+import { reloadAfterDenial } from '../elements/polling.ts'
 import type { ConsoleSession } from '../session/session.ts'
 
 const hourMs = 3_600_000
@@ -49,6 +50,7 @@ export class TrafficLoader {
         return { id, samples: kept, hot }
       })
     )
+    for (const each of all) if (each.status === 'rejected') reloadAfterDenial(each.reason)
     return {
       nodes: all.filter(each => each.status === 'fulfilled').map(({ value }) => value),
       missing: all.flatMap((each, at) => (each.status === 'rejected' ? failureText(members[at]!, each.reason) : []))
