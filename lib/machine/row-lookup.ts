@@ -1,4 +1,4 @@
-// Looks up rows and their latest changes for an administrator, who has only the paged queries of `administration.ts`.
+// Looks up rows and their latest changes with the paged queries of `administration.ts`.
 import { inspectMachine, type ListedRow, type ListingPage, type ListingRequest } from './administration.ts'
 import type { ChangePage, ChangePageRequest, RuleBatch } from './changes.ts'
 import type { MachineChannel } from './client.ts'
