@@ -3,13 +3,14 @@
 // The rule: a correction changes all its rows if each is as the administrator has seen it, and otherwise none.
 // `judgeCorrection` decides that, for the leader and for a preview.
 import { sha256 } from '../base/checksum/sha256.ts'
+import { base64Of } from '../base/text/base64.ts'
 import { encodeText } from '../client/values/encoding.ts'
 import { nestingMax, packValue } from '../protocol/machine/values.ts'
 import { type CorrectionName, callKind } from './calls.ts'
 import type { TableChange } from './changes.ts'
 import { type MachineChannel, sendCommand } from './client.ts'
 import type { CommandCaller, RowKey } from './definition.ts'
-import { base64Of, tagged } from './tagged-json.ts'
+import { tagged } from './tagged-json.ts'
 
 /** The fingerprint of a value, or null for a row that does not exist. */
 export type RowFingerprint = string | null
