@@ -1,4 +1,4 @@
-// The caller of a command: what the application says about who has sent it. It is a claim, and grants nothing.
+// The caller of a command: the ids, such as a user's, that the application sends with it. It grants nothing.
 import { refuseInput } from '../base/errors/errors.ts'
 import { loneSurrogatePattern } from '../protocol/machine/values.ts'
 import type { CommandCaller } from './definition.ts'

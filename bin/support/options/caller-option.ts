@@ -1,4 +1,4 @@
-// `--caller NAME=VALUE`: says who sends a command or a correction to a defined machine.
+// `--caller NAME=VALUE`: names the caller of a defined machine's command or correction.
 import type { Command } from 'commander'
 import { errorText, UsageError } from '../../../lib/base/errors/usage-error.ts'
 import { callerOfPairs } from '../../../lib/machine/caller.ts'
