@@ -395,10 +395,12 @@ async function startEtcdWithUser(t: Pick<Test, 'teardown'>) {
     })
   }
   const server = new GrpcServer(
-    async (name, { headers }) => {
-      if (name !== 'Auth/Authenticate' && headers.authorization !== state.token)
-        throw knownError('unauthenticated', 'invalid auth token')
-      return calls[name]!
+    {
+      async find(name, { headers }) {
+        if (name !== 'Auth/Authenticate' && headers.authorization !== state.token)
+          throw knownError('unauthenticated', 'invalid auth token')
+        return calls[name]!
+      }
     },
     () => true,
     60_000,
