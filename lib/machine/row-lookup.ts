@@ -1,6 +1,6 @@
 // Looks up rows and their latest changes with the paged queries of `administration.ts`.
 import { inspectMachine, type ListedRow, type ListingPage, type ListingRequest } from './administration.ts'
-import type { ChangePage, ChangePageRequest, RuleBatch } from './changes.ts'
+import { type ChangePage, type ChangePageRequest, type RuleBatch, unpackedPage } from './changes.ts'
 import type { MachineChannel } from './client.ts'
 import type { RowKey } from './definition.ts'
 
@@ -49,7 +49,7 @@ export function latestRunsReader(channel: MachineChannel, row: ChangePageRequest
     known = null
     for (;;) {
       signal.throwIfAborted()
-      const page = await inspectMachine(channel, 'changes', { after: position, row })
+      const page = unpackedPage(await inspectMachine(channel, 'changes', { after: position, row }))
       runs = [...(page.batches as RuleBatch[]).toReversed(), ...runs].slice(0, countMax)
       position = page.position
       if (!page.hasMore) return (known = { position, runs, since: page.since })
