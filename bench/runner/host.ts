@@ -40,14 +40,16 @@ export function describeMachine(hostsNodes: boolean): Machine {
 }
 
 /** Returns a warning if the CPUs are busy. Call it before the benchmark has started any process. */
-export async function busyMachineRemarks(readCpus = cpus): Promise<string[]> {
-  const before = readCpus()
+export async function busyMachineRemarks(readCpus = cpus, readOwn = process.cpuUsage): Promise<string[]> {
+  const [before, ownBefore] = [readCpus(), readOwn()]
   await sleep(busyLookMs)
   const growthOf = (after: CpuInfo[], read: (times: CpuInfo['times']) => number): number =>
     after.reduce((sum, { times }, at) => sum + read(times) - read(before[at]!.times), 0)
   const after = readCpus()
   const busyMs = growthOf(after, ({ user, nice, sys, irq }) => user + nice + sys + irq)
-  const share = busyMs / (busyMs + growthOf(after, ({ idle }) => idle))
+  // The threads of this process still compile and collect what it has just loaded.
+  const own = readOwn(ownBefore)
+  const share = (busyMs - (own.user + own.system) / 1_000) / (busyMs + growthOf(after, ({ idle }) => idle))
   const text = `Other processes keep the CPUs ${Math.round(100 * share)} % busy, so the figures will be too low.`
   return share > busyShareMax ? [text] : []
 }

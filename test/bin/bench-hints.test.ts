@@ -27,11 +27,15 @@ t.test('the full benchmark begins with its duration and the quick run', async t 
 })
 
 t.test('the report says when other processes keep the machine busy', async t => {
-  const remarksAt = (busyMs: number) => {
+  const remarksAt = (busyMs: number, ownMs = 0) => {
     let looks = 0
     const cpu = (look: number) => ({ user: look * busyMs, nice: 0, sys: 0, irq: 0, idle: look * (100 - busyMs) })
-    return busyMachineRemarks(() => [{ model: '', speed: 0, times: cpu(++looks) }])
+    return busyMachineRemarks(
+      () => [{ model: '', speed: 0, times: cpu(++looks) }],
+      () => ({ user: 1_000 * ownMs, system: 0 })
+    )
   }
   t.strictSame(await remarksAt(90), ['Other processes keep the CPUs 90 % busy, so the figures will be too low.'])
   t.strictSame(await remarksAt(10), [])
+  t.strictSame(await remarksAt(90, 60), [], "the benchmark's own process does not count")
 })
