@@ -6,9 +6,9 @@ import { t } from 'tap'
 import { silentLog } from '../../../lib/node/run/log.ts'
 import { freeBasePort } from '../../helpers/cluster/free-base-port.ts'
 import { runCommand } from '../../helpers/cluster/run-command.ts'
-import { lastRelease, type Program, presentProgram, releasedProgram } from './released-program.ts'
+import { type Program, presentProgram, releasedProgram, releaseNamed } from './released-program.ts'
 
-t.test('the last release refuses a history, leaves it intact, and works after the way back', async t => {
+t.test('0.17.0 refuses a history, leaves it intact, and works after the way back', async t => {
   const [dataDir, listen] = [join(t.testdir({}), 'data'), `127.0.0.1:${await freeBasePort()}`]
   const start = async (program: Program, option: { history?: '7d' | false }) => {
     const { defineMachine, machineClient, table } = await program.loadEntry<typeof Machines>('./machine')
@@ -24,7 +24,7 @@ t.test('the last release refuses a history, leaves it intact, and works after th
     await node.ready({ timeout: '60s' })
     return { ...machineClient<typeof machine>(node), stop: () => node.stop() }
   }
-  const [present, earlier] = [presentProgram, await releasedProgram(lastRelease)]
+  const [present, earlier] = [presentProgram, await releasedProgram(releaseNamed('18fd54fe'))]
   let app = await start(present, { history: '7d' })
   await app.call.write('kept')
   // A backup waits for a flush of the state.
