@@ -87,6 +87,7 @@ export const publishedTables: Readonly<Record<string, PublishedTable>> = {
     ...oneRun(`transfer --calls branch,branches --peer postgres,transact,table ${sixRounds}`),
     omitted: /^1 branch, 1 caller/
   },
+  history: oneRun(`transfer --calls history --peer postgres ${sixRounds}`),
   build: {
     ...oneRun('at-size --calls build-busy --peer postgres --rounds 4'),
     secondMetric: timeMetric('p99Ms', 'p99 of writes')

@@ -8,6 +8,8 @@ import { type Bank, type BankCall, balanceCounts, balanceTables, bankPages, numb
 export interface BankLoad {
   readonly call: BankCall
   readonly branches: number
+  /** The system also keeps the previous value of each changed row. */
+  readonly keepsHistory?: boolean
 }
 
 /** PostgreSQL accepts 100 connections by default. */

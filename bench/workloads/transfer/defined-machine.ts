@@ -3,10 +3,11 @@ import type { MachineChannel, Rows } from '../../../lib/machine/machine.ts'
 import { loadBuiltEntry } from '../../systems/packages.ts'
 import { type Bank, type BankPage, type BankRow, historyRow, type Transfer } from './bank.ts'
 
-export function defineBank(root: string) {
+export function defineBank(root: string, keepsHistory = false) {
   const { defineMachine, table } = loadBuiltEntry(root, './machine')
   const rows = table<BankRow, number>
   return defineMachine({
+    ...(keepsHistory && { history: '7d' }),
     state: { accounts: rows(), tellers: rows(), branches: rows(), history: rows() },
     commands: {
       create({ state }, { table, from, to }: BankPage) {

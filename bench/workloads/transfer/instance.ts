@@ -23,11 +23,11 @@ const patient = { timeout: '60s' } as const
 export class TransferInstance {
   #callers!: BankCallers
 
-  async startNode(kind: BankMachine, { root, options }: EmbeddedSettings): Promise<void> {
+  async startNode(kind: BankMachine, { root, options }: EmbeddedSettings, load: BankLoad): Promise<void> {
     const { startNode, startStore } = loadBuiltEntry(root, './node')
     const { thread: _, ...common } = options
     const starters = {
-      defined: () => startNode({ ...common, machine: defineBank(root) }),
+      defined: () => startNode({ ...common, machine: defineBank(root, load.keepsHistory) }),
       table: () => startNode({ ...common, machine: bankTableMachine() }),
       'key-value': () => startStore(options)
     }

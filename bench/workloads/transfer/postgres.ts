@@ -14,6 +14,19 @@ export const bankSchema = `
     update branches set amount = amount + change where id = branch;
   end $$ language plpgsql`
 
+/** Keeps what the option `history` keeps: each change with its previous value, to be found in order and by its row. */
+export const auditSchema = `
+  create table changes (number bigserial primary key, name name, id int, time timestamptz, previous jsonb);
+  create index on changes (name, id, number);
+  create function keep_change() returns trigger as $$
+  begin
+    insert into changes (name, id, time, previous) values (tg_table_name, new.id, now(), to_jsonb(old));
+    return null;
+  end $$ language plpgsql;
+  ${[...balanceTables, 'history']
+    .map(table => `create trigger keep after insert or update on ${table} for each row execute function keep_change();`)
+    .join('\n')}`
+
 export function postgresBank(settings: PostgresSettings): Bank {
   let pool = openPool(settings)
   return {

@@ -6,7 +6,7 @@ import { describeBuild, loadBuiltEntry, requireCurrentBuild } from '../../system
 import { postgresStarter } from '../../systems/postgres.ts'
 import type { BankLoad } from './callers.ts'
 import type { BankAddress, BankMachine, TransferInstance } from './instance.ts'
-import { bankSchema } from './postgres.ts'
+import { auditSchema, bankSchema } from './postgres.ts'
 
 export interface BankSystem extends System {
   readonly callers: RemoteObject<TransferInstance>
@@ -26,7 +26,7 @@ const alternatives: Readonly<Record<string, readonly [kind: BankMachine, text: s
 
 export function bankFixture(settings: WorkloadSettings, load: BankLoad): Fixture<BankSystem> {
   const starterOf = (system: string): Starter<BankSystem> => {
-    const start = system === 'postgres' ? postgresServersStarter() : nodesStarter(system, settings)
+    const start = system === 'postgres' ? postgresServersStarter(load) : nodesStarter(system, settings, load)
     return async (testbed, zones) => {
       const { description, address, serverPids } = await start(testbed, zones)
       const callers = testbed.serve<TransferInstance>(settings.workload)
@@ -34,11 +34,11 @@ export function bankFixture(settings: WorkloadSettings, load: BankLoad): Fixture
       return { description, callers, pids: serverPids }
     }
   }
-  return { name: `${settings.workload} ${load.call} ${load.branches}`, starterOf }
+  return { name: `${settings.workload} ${JSON.stringify(load)}`, starterOf }
 }
 
-function postgresServersStarter(): Starter<BankServers> {
-  const start = postgresStarter(bankSchema, { prepares: true })
+function postgresServersStarter({ keepsHistory }: BankLoad): Starter<BankServers> {
+  const start = postgresStarter(keepsHistory ? `${bankSchema}; ${auditSchema}` : bankSchema, { prepares: true })
   return async (testbed, zones) => {
     const { description, serverPids, settings } = await start(testbed, zones)
     const address = settings.find(({ isBesidePrimary }) => !isBesidePrimary)!
@@ -46,7 +46,7 @@ function postgresServersStarter(): Starter<BankServers> {
   }
 }
 
-function nodesStarter(system: string, { workload, builds }: WorkloadSettings): Starter<BankServers> {
+function nodesStarter(system: string, { workload, builds }: WorkloadSettings, load: BankLoad): Starter<BankServers> {
   requireCurrentBuild(`the workload ${workload}`)
   const root = builds[system] ?? builds['stretto']!
   // This refuses a build from before `defineMachine`.
@@ -55,7 +55,7 @@ function nodesStarter(system: string, { workload, builds }: WorkloadSettings): S
   return async (testbed, zones) => {
     const { settings } = await embeddedStarter(root, false)(testbed, zones)
     const nodes = settings.map(() => testbed.serve<TransferInstance>(workload))
-    await Promise.all(nodes.map((node, zone) => node.call('startNode', kind, settings[zone]!)))
+    await Promise.all(nodes.map((node, zone) => node.call('startNode', kind, settings[zone]!, load)))
     return {
       description: `${text}, on three nodes of ${describeBuild(root)}`,
       serverPids: nodes.map(({ pid }) => pid),

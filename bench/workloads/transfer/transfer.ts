@@ -9,6 +9,13 @@ import { type BankSystem, bankFixture } from './systems.ts'
 const loads: Readonly<Record<string, BankLoad & { readonly title: string; readonly usualCallers: number[] }>> = {
   branch: { title: '1 branch', call: 'transfer', branches: 1, usualCallers: [1, 256] },
   branches: { title: '100 branches', call: 'transfer', branches: 100, usualCallers: [1, 256] },
+  history: {
+    title: '100 branches with a history',
+    call: 'transfer',
+    branches: 100,
+    keepsHistory: true,
+    usualCallers: [256]
+  },
   row: { title: 'a command that stores one row', call: 'put', branches: 1, usualCallers: [1] }
 }
 
@@ -30,7 +37,7 @@ export const transferWorkload: Workload = {
 
 function caseOf(settings: WorkloadSettings, name: string, inFlight: number): Case<BankSystem> {
   const { durationMs = 2_000, rounds = 3 } = settings
-  const { title, call, branches } = loads[name]!
+  const { title, call, branches, keepsHistory = false } = loads[name]!
   return {
     title: `${title}, ${paceText({ inFlight })}`,
     parameters: { call: name, branches, inFlight, durationMs },
@@ -39,8 +46,11 @@ function caseOf(settings: WorkloadSettings, name: string, inFlight: number): Cas
       metrics: [latency, rate, transferCpuTime],
       systems: [...Object.keys(settings.builds), 'put']
     }),
+    ...(keepsHistory && {
+      systems: settings.systems.filter(system => system in settings.builds || system === 'postgres')
+    }),
     processes: 'warm',
-    fixture: bankFixture(settings, { call, branches }),
+    fixture: bankFixture(settings, { call, branches, keepsHistory }),
     rounds,
     turnMs: 1.5 * durationMs,
     prepareMs: 1.7 * durationMs,
