@@ -14,6 +14,7 @@ const holdFor = process.env['HOLD'] ?? '2m'
 const Order = v.strictObject({ id: v.pipe(v.string(), v.regex(/^[A-E][1-8]$/)), buyer: v.pipe(v.string(), v.email()) })
 
 export const tickets = defineMachine({
+  history: '30d',
   state: {
     seats: table<{ buyer: string; sold: boolean; waiting: string[] }>(),
     expiry: timer(),

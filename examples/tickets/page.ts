@@ -10,6 +10,7 @@ export const page = `<!doctype html>
 <p><label>Your address <input id="buyer" value="buyer@example.com"></label> <button id="buy" disabled>Buy</button>
 <div id="seats"></div>
 <p id="message">Choose a seat to hold it.
+<p><a id="historyLink"></a>
 <script>
   async function send(command, id, textOf) {
     const body = JSON.stringify({ id, buyer: buyer.value })
@@ -19,6 +20,7 @@ export const page = `<!doctype html>
   }
   function hold(id) {
     send('hold', id, ({ ahead }) => (ahead === 0 ? 'held for you' : ahead + ' ahead of you'))
+    Object.assign(historyLink, { href: 'history/' + id, textContent: 'What has changed seat ' + id + '?' })
     buy.disabled = false
     buy.onclick = () => send('buy', id, () => 'bought')
   }

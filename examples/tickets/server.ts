@@ -3,7 +3,8 @@
 //   npx tsx examples/tickets/server.ts 1     (then 2 and 3)
 //
 // Open http://127.0.0.1:7201/ and http://127.0.0.1:7202/ side by side, and kill any one of the servers.
-import express, { type ErrorRequestHandler } from 'express'
+import { randomUUID } from 'node:crypto'
+import express, { type ErrorRequestHandler, type Response } from 'express'
 import { machineClient } from 'stretto/machine'
 import { startNode } from 'stretto/node'
 import { effects, tickets } from './machine.ts'
@@ -18,13 +19,29 @@ const node = await startNode({
   machine: tickets,
   effects
 })
-const { call, watch, isRefusal } = machineClient<typeof tickets>(node)
+const { call, watch, history, isRefusal } = machineClient<typeof tickets>(node)
+
+/**
+ * Gives the request an id, which its response, the history and the logs of the nodes all show. The caller has no
+ * mail address, because an erasure does not reach those logs.
+ */
+function identify(response: Response) {
+  const request = randomUUID()
+  response.set('request-id', request)
+  return { caller: { request, server: `n${number}` } }
+}
 
 const app = express().use(express.json())
 app.get('/', (_request, response) => response.send(page))
 // A real shop takes the buyer from its login. The machine validates the rest.
-app.post('/hold', async (request, response) => response.json(await call.hold(request.body)))
-app.post('/buy', async (request, response) => response.json(await call.buy(request.body)))
+app.post('/hold', async (request, response) => response.json(await call.hold(request.body, identify(response))))
+app.post('/buy', async (request, response) => response.json(await call.buy(request.body, identify(response))))
+// Lists what has changed a seat. Anybody can ask, so the answer leaves out the rows, which have the buyers' addresses.
+app.get('/history/:id', async (request, response) => {
+  const runs = []
+  for await (const { date, rule, caller } of history('seats', request.params.id)) runs.push({ date, rule, caller })
+  response.json(runs)
+})
 app.get('/plan', async (_request, response) => {
   const plans = watch.plan()
   response.type('text/event-stream').on('close', () => void plans.return?.())

@@ -1,4 +1,4 @@
-// The ticket servers keep their holds, their live seat plan and their mails when the leader is killed.
+// The ticket servers keep their holds, their live seat plan, their mails and their history when the leader is killed.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { t } from 'tap'
@@ -23,6 +23,7 @@ t.test('a hold passes to the next buyer under another leader', async t => {
   })
   const leaderAt = Number(leader.slice(1)) - 1
   const base = `http://127.0.0.1:${port + ((leaderAt + 1) % 3)}`
+  const requestIds: (string | null)[] = []
   const post = async (command: string, name: string, id = 'A7') => {
     const body = JSON.stringify({ id, buyer: `${name}@example.com` })
     const response = await fetch(`${base}/${command}`, {
@@ -30,6 +31,7 @@ t.test('a hold passes to the next buyer under another leader', async t => {
       headers: { 'content-type': 'application/json' },
       body
     })
+    if (response.ok) requestIds.push(response.headers.get('request-id'))
     return { status: response.status, ...((await response.json()) as { confirmation?: string }) }
   }
   const plans = (await fetch(`${base}/plan`)).body!.pipeThrough(new TextDecoderStream())
@@ -45,4 +47,18 @@ t.test('a hold passes to the next buyer under another leader', async t => {
   let shown = ''
   for await (const text of plans) if ((shown += text).includes('true')) break
   t.strictSame(shown.match(/\[.*\]/g), ['[]', '[{"id":"A7","sold":false}]', '[{"id":"A7","sold":true}]'])
+
+  const history = await (await fetch(`${base}/history/A7`)).text()
+  const runs = JSON.parse(history) as { rule: string; caller?: object }[]
+  const [first, second, third] = requestIds.map(request => ({ request, server: `n${((leaderAt + 1) % 3) + 1}` }))
+  t.strictSame(
+    runs.map(({ rule, caller }) => [rule, caller]),
+    [
+      ['hold', first],
+      ['hold', second],
+      ['expiry', undefined],
+      ['buy', third]
+    ]
+  )
+  t.notMatch(history, '@example.com')
 })
