@@ -1,4 +1,4 @@
-// The failover times of docs/core/guarantees.md in virtual time, as a client that writes continuously sees them.
+// The failover times of docs/internals/simulator.md in virtual time, as a client that writes continuously sees them.
 import { t } from 'tap'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { SimClients } from '../helpers/sim/sim-clients.ts'
