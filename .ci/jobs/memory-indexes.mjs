@@ -1,18 +1,17 @@
-// Indexes in memory with real libraries, on Node, Bun and Deno: the examples of docs/core/machine-indexes.md, a bulk
+// Indexes in memory with real libraries, on Node, Bun and Deno: the examples of the manual, a bulk
 // deletion with FlexSearch, and the vectors of Orama. All come from the registry.
 import { readFileSync } from 'node:fs'
 import { blockOf } from '../support/manual.mjs'
 import { UserDirectory } from '../support/user-directory.mjs'
 
 const user = new UserDirectory('bun', 'deno', 'minisearch@7', 'rbush@4', 'flexsearch@0.8', '@orama/orama@3')
-const guide = 'docs/core/machine-indexes.md'
 const machines = user.write(
   'guide.mjs',
   `import MiniSearch from 'minisearch'
   import RBush from 'rbush'
   import { defineMachine, inMemory, table } from 'stretto/machine'
-  ${blockOf(guide, 'new MiniSearch')}
-  ${blockOf(guide, 'new RBush')}
+  ${blockOf('docs/core/machine-indexes.md', 'new MiniSearch')}
+  ${blockOf('docs/reference/machine-recipes.md', 'new RBush')}
   export { assignNearest, desk, dispatch }`
 )
 user.write('indexes.mjs', readFileSync('.ci/support/index-libraries.mjs'))
