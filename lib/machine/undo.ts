@@ -1,18 +1,19 @@
 // Takes runs of rules back, for the command line and the console. An undo is a correction with swapped values.
 import { hasCode } from '../base/errors/errors.ts'
 import { inspectMachine } from './administration.ts'
-import { type RuleBatch, readChangePage, type TableChange } from './changes.ts'
-import { type MachineChannel, machineClient, sendQuery } from './client.ts'
+import { type ChangePageRequest, type RuleBatch, readChangePage, type TableChange } from './changes.ts'
+import { type MachineChannel, sendQuery } from './client.ts'
 import { rowFingerprintOf } from './corrections.ts'
 import { formatTaggedJson } from './tagged-json.ts'
 
 /** The changes that take a run back, with the position and the revision of that run. */
 type RunUndo = Pick<RuleBatch, 'changes'> & Partial<Pick<RuleBatch, 'position' | 'revision'>>
 
+const sourceOf = (channel: MachineChannel) => ({ send: sendQuery.bind(null, channel), watches: channel.watches })
+
 /** Returns the run at a position with all its rows, of which the history of a row has only one. */
 export async function readRun(channel: MachineChannel, position: string): Promise<RuleBatch> {
-  const source = { send: sendQuery.bind(null, channel), watches: channel.watches }
-  return (await readChangePage(source, { after: position, continuesAt: 0 })).batches[0] as RuleBatch
+  return (await readChangePage(sourceOf(channel), { after: position, continuesAt: 0 })).batches[0] as RuleBatch
 }
 
 export function reversedChanges({ changes }: Pick<RuleBatch, 'changes'>): TableChange[] {
@@ -32,10 +33,16 @@ const signatureOf = ({ table, key, value, previous }: TableChange): string =>
 export async function findUndone(channel: MachineChannel, groups: readonly RunUndo[]): Promise<Set<RunUndo>> {
   const undone = new Set<RunUndo>()
   if ((await inspectMachine(channel, 'overview')).history === undefined) return undone
-  const revisions = await readUndos(channel, groups.at(-1)!.position ?? 'oldest').catch((error: unknown) => {
-    if (!hasCode(error, 'COMPACTED')) throw error
-    return readUndos(channel, 'oldest')
-  })
+  const { position, changes } = groups.at(-1)!
+  const readLaterUndos = (row?: ChangePageRequest['row']): Promise<Map<string, number[]>> =>
+    readUndos(channel, position ?? 'oldest', row).catch((error: unknown) => {
+      if (!hasCode(error, 'COMPACTED')) throw error
+      return readUndos(channel, 'oldest', row)
+    })
+  // A busy machine has millions of later runs. For a single run, the history of one row mostly settles the question.
+  const [first] = groups.length === 1 && position !== undefined ? changes : []
+  if (first !== undefined && (await readLaterUndos({ table: first.table, key: first.key })).size === 0) return undone
+  const revisions = await readLaterUndos()
   if (revisions.size === 0) return undone
   for (const group of groups) {
     const matches = group.changes.map(change => revisions.get(signatureOf(change)) ?? [])
@@ -48,13 +55,15 @@ export async function findUndone(channel: MachineChannel, groups: readonly RunUn
 }
 
 /** Returns the revisions at which an undo has made each change, in their order. */
-async function readUndos(channel: MachineChannel, after: string): Promise<Map<string, number[]>> {
+async function readUndos(channel: MachineChannel, after: string, row: ChangePageRequest['row']) {
   const revisions = new Map<string, number[]>()
-  for await (const batch of machineClient(channel).changes({ after, follow: false })) {
-    const { kind, rule, revision, changes } = batch as RuleBatch
-    if (kind !== 'correction' || rule !== 'undo') continue
-    for (const signature of changes.map(signatureOf))
-      if (!revisions.get(signature)?.push(revision)) revisions.set(signature, [revision])
+  for (let page = { position: after, hasMore: true }; page.hasMore; ) {
+    const { batches } = (page = await readChangePage(sourceOf(channel), { after: page.position, row }))
+    for (const { kind, rule, revision, changes } of batches as RuleBatch[]) {
+      if (kind !== 'correction' || rule !== 'undo') continue
+      for (const signature of changes.map(signatureOf))
+        if (!revisions.get(signature)?.push(revision)) revisions.set(signature, [revision])
+    }
   }
   return revisions
 }
