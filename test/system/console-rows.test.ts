@@ -96,7 +96,7 @@ t.test('the rows of a machine with a history', { skip }, async t => {
 
   await t.test('the filter finds a key in each spelling, and refuses broken JSON', async t => {
     const numbered = Array.from({ length: 21 }, (_, at) => [[7, at], `7-${10 + at}`]).flat()
-    await call.set([1001, '1001', date, ['log', date], ...numbered].map(key => [key, {}]))
+    await call.set([1001, '1001', date, ['log', date], '[::1]:443', '{"id":7}', ...numbered].map(key => [key, {}]))
     const found = async (text: string, outcome = 'The filter selects'): Promise<string[]> => {
       await page.evaluate("location.hash = '#/machine'")
       await page.click('orders')
@@ -112,6 +112,8 @@ t.test('the rows of a machine with a history', { skip }, async t => {
     await found('["log", ', 'is not valid JSON')
     t.notMatch(await page.text(), /There are none/)
     await found('[true]', 'a key must be')
+    t.strictSame(await found('[::1'), ['"[::1]:443"'], 'a string key may begin like JSON')
+    t.strictSame(await found('{"id":7}'), [JSON.stringify('{"id":7}')])
 
     const keys = await found('7')
     for (const next of ['"7-10"', '"7-30"']) {

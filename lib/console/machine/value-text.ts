@@ -58,5 +58,16 @@ export function keysOfText(text: string): RowKey[] {
   const json = replaceOutsideStrings(text, /\d{4}-\d\d-[^\s,\]]+/, date => `{"$date":"${date}"}`)
   const key = /^["[{]/.test(text) ? parseTaggedJson('the filter begins like JSON, but', json) : text
   const number = /^-?\d/.test(text) && !Number.isNaN(Number(text)) ? Number(text) : undefined
-  return [number, dateOfText(key), key as RowKey].filter(each => each !== undefined)
+  return [number, dateOfText(key), classOf(key) === 'Object' ? text : (key as RowKey)].filter(
+    each => each !== undefined
+  )
+}
+
+/** A string key such as `[::1]:443` begins like JSON too. So broken JSON is a `fault` only if no key begins with it. */
+export function filterOfText(text: string): { readonly keys: readonly RowKey[]; readonly fault?: Error } {
+  try {
+    return { keys: keysOfText(text) }
+  } catch (error) {
+    return { keys: [text], fault: error as Error }
+  }
 }
