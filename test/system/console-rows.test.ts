@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { startNode } from '../../lib/embedded/embed.ts'
+import { cancelTasks } from '../../lib/machine/administration.ts'
 import type { RowKey } from '../../lib/machine/definition.ts'
 import { defineMachine, effect, inMemory, machineClient, table, timer } from '../../lib/machine/machine.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
@@ -240,5 +241,15 @@ t.test('the rows of a machine with a history', { skip }, async t => {
     const failures = async () => (await textsOf('dialog p')).find(text => text.startsWith('Failures')) ?? false
     const first = await until('the open effect', failures)
     await until('its next failure', async () => (await failures()) !== first)
+  })
+
+  await t.test('an open task stays open when it leaves the page', async t => {
+    await call.remind('next')
+    await open({ kind: 'timer', name: 'reminder' })
+    await page.click('"late"')
+    await page.shows('Close')
+    await cancelTasks(nodes[0]!, { kind: 'timer', name: 'reminder', keys: ['late'] })
+    await until('the list without it', async () => (await textsOf('td button')).length === 1)
+    t.strictSame(await textsOf('dialog[open] h2'), ['"late"'])
   })
 })

@@ -1,6 +1,6 @@
 // One page of the rows or tasks of a name. The cursor is a part of the address, so that the back button keeps it.
 import type { ComponentChildren } from 'preact'
-import { useState } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
 import { shorten } from '../../base/errors/message-text.ts'
 import type { ListingPage, ListingRequest } from '../../machine/administration.ts'
 import type { RowKey } from '../../machine/definition.ts'
@@ -63,9 +63,10 @@ interface Row {
 }
 
 function Rows({ rows }: { readonly rows: readonly Row[] }) {
-  const [openedKey, setOpened] = useState<string | null>(null)
-  const opened = rows.find(({ key }) => key === openedKey)
-  const open = ({ key, href }: Row): unknown => (href === null ? setOpened(key) : (location.hash = href))
+  const [opened, setOpened] = useState<Row | null>(null)
+  // Each attempt can move a task to another page. The dialog then keeps what it has last seen.
+  useEffect(() => setOpened(last => rows.find(({ key }) => key === last?.key) ?? last), [rows])
+  const open = (row: Row): unknown => (row.href === null ? setOpened(row) : (location.hash = row.href))
   const fields = [...new Set(rows.flatMap(({ cells }) => [...cells.keys()]))]
   const columns = fields.slice(0, columnsMax)
   return (
@@ -89,7 +90,7 @@ function Rows({ rows }: { readonly rows: readonly Row[] }) {
           ))}
         </Table>
       </div>
-      {opened !== undefined && <WholeRow row={opened} close={() => setOpened(null)} />}
+      {opened !== null && <WholeRow row={opened} close={() => setOpened(null)} />}
     </>
   )
 }
