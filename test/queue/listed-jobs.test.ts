@@ -41,6 +41,22 @@ t.test('a listed job', async t => {
     t.equal(await isAccepted(replacement), false)
   })
 
+  await t.test('is accepted after a further failure, unless its data have been replaced', async t => {
+    const fail = async (failures: number): Promise<void> => {
+      await queue.runNow('failing')
+      const worker = queue.work(() => Promise.reject(new Error('away')), { backoff: '1h', onError() {} })
+      await until('the failure', async () => (await queue.get('failing'))?.failures === failures)
+      await worker.stop()
+    }
+    await queue.add(data, { id: 'failing', delay: '1h' })
+    const job = await listed('failing')
+    await fail(1)
+    t.equal(await isAccepted(job), true)
+    await queue.add(Uint8Array.of(2), { id: 'failing', delay: '1h', replace: true })
+    await fail(1)
+    t.equal(await isAccepted(job), false)
+  })
+
   await t.test('is refused if it is a schedule, and an option that a list shows has changed', async t => {
     let options = { cron: '0 3 1 1 *' }
     await queue.schedule('yearly', data, options)

@@ -1,7 +1,8 @@
 // Lists jobs for a person, who changes one of them seconds or minutes later. Its id may belong to another job by then.
 //
 // The rule: a change applies only if nothing has written the job or its replacement since the list was read. Each run
-// writes a schedule, so a schedule counts as written only if it was created again, or declared differently.
+// writes a schedule, and each failed attempt writes its job. A person is slower than those, so such a job counts as
+// written only if it was created again, or declared differently.
 import { equalBytes } from '../../base/bytes.ts'
 import type { Entry } from '../../client/results.ts'
 import type { Store } from '../../client/store.ts'
@@ -49,7 +50,7 @@ function isAsListed(job: Job, revision: number, entry: Stored, replacement: Stor
   if (job.isReplacement) return replacement !== null
   const record = recordOf(entry)
   if (record === null || entry!.createRevision > revision) return false
-  if (!record.everyMs) return entry!.modRevision <= revision
+  if (!record.everyMs && record.failures <= job.failures) return entry!.modRevision <= revision
   const current = infoOf(job.id, record, job.state, data => data)
   const declared = ['every', 'cron', 'timeZone', 'group', 'priority'] as const
   return declared.every(field => current[field] === job[field]) && equalBytes(record.data, job.data!)
