@@ -49,7 +49,7 @@ export function latestRunsReader(channel: MachineChannel, row: ChangePageRequest
     known = null
     for (;;) {
       signal.throwIfAborted()
-      const page = unpackedPage(await inspectMachine(channel, 'changes', { after: position, row }))
+      const page = unpackedPage(await inspectMachine(channel, 'changes', { after: position, row, newest: countMax }))
       runs = [...(page.batches as RuleBatch[]).toReversed(), ...runs].slice(0, countMax)
       position = page.position
       if (!page.hasMore) return (known = { position, runs, since: page.since })

@@ -20,8 +20,9 @@ export function reversedChanges({ changes }: Pick<RuleBatch, 'changes'>): TableC
   return changes.map(each => ({ ...each, value: each.previous, previous: each.value }))
 }
 
-const signatureOf = ({ table, key, value, previous }: TableChange): string =>
-  `${rowFingerprintOf(previous)} ${rowFingerprintOf(value)} ${formatTaggedJson([table, key])}`
+const rowTextOf = ({ table, key }: TableChange): string => formatTaggedJson([table, key])
+const signatureOf = (change: TableChange): string =>
+  `${rowFingerprintOf(change.previous)} ${rowFingerprintOf(change.value)} ${rowTextOf(change)}`
 
 /**
  * Returns the groups for each of whose changes an undo has made the same change after their run.
@@ -35,9 +36,9 @@ export async function findUndone(channel: MachineChannel, groups: readonly RunUn
   if ((await inspectMachine(channel, 'overview')).history === undefined) return undone
   const { position, changes } = groups.at(-1)!
   const readLaterUndos = (row?: ChangePageRequest['row']): Promise<Map<string, number[]>> =>
-    readUndos(channel, position ?? 'oldest', row).catch((error: unknown) => {
+    readUndos(channel, groups, position ?? 'oldest', row).catch((error: unknown) => {
       if (!hasCode(error, 'COMPACTED')) throw error
-      return readUndos(channel, 'oldest', row)
+      return readUndos(channel, groups, 'oldest', row)
     })
   // A busy machine has millions of later runs. For a single run, the history of one row mostly settles the question.
   const [first] = groups.length === 1 && position !== undefined ? changes : []
@@ -54,15 +55,32 @@ export async function findUndone(channel: MachineChannel, groups: readonly RunUn
   return undone
 }
 
-/** Returns the revisions at which an undo has made each change, in their order. */
-async function readUndos(channel: MachineChannel, after: string, row: ChangePageRequest['row']) {
+/**
+ * Returns the revisions at which an undo has made each change of these groups, in their order. An undo belongs to the
+ * newest run that it fits, so it does not count if a run outside the groups has made the same change since.
+ */
+async function readUndos(
+  channel: MachineChannel,
+  groups: readonly RunUndo[],
+  after: string,
+  row: ChangePageRequest['row']
+) {
+  const rows = new Set(groups.flatMap(({ changes }) => changes.map(rowTextOf)))
+  const positions = new Set(groups.map(({ position }) => position))
+  const otherRuns = new Map(groups.flatMap(({ changes }) => changes.map(change => [signatureOf(change), 0])))
   const revisions = new Map<string, number[]>()
   for (let page = { position: after, hasMore: true }; page.hasMore; ) {
     const { batches } = (page = await readChangePage(sourceOf(channel), { after: page.position, row }))
-    for (const { kind, rule, revision, changes } of batches as RuleBatch[]) {
-      if (kind !== 'correction' || rule !== 'undo') continue
-      for (const signature of changes.map(signatureOf))
-        if (!revisions.get(signature)?.push(revision)) revisions.set(signature, [revision])
+    for (const run of batches as RuleBatch[]) {
+      const isUndo = run.kind === 'correction' && run.rule === 'undo'
+      if (!isUndo && positions.has(run.position)) continue
+      for (const change of isUndo ? run.changes : reversedChanges(run)) {
+        const signature = rows.has(rowTextOf(change)) ? signatureOf(change) : ''
+        const others = otherRuns.get(signature)
+        if (others === undefined) continue
+        if (!isUndo || others > 0) otherRuns.set(signature, isUndo ? others - 1 : others + 1)
+        else if (!revisions.get(signature)?.push(run.revision)) revisions.set(signature, [run.revision])
+      }
     }
   }
   return revisions
