@@ -77,6 +77,7 @@ t.test("the calls of the store, from a client, over HTTP and through etcd's API"
   await check('HTTP', { invalid: 1 }, () => [send('GET', '/v1/kv/key?unknown=1')])
   const tooLong = Buffer.alloc(100_000, 'k').toString('base64')
   await check('etcd', { invalid: 1 }, () => [send('POST', '/v3/kv/put', { key: tooLong })])
+  await check('a missing key', {}, () => [send('POST', '/v3/kv/put', { key: 'bm9uZQ==', ignore_value: true })])
   await check('a method that the node lacks', { invalid: 1 }, () => [send('GET', '/v3/kv/put')])
   const large = { key: bytes('key'), value: new Uint8Array(3_000_000) }
   await check('a message that gRPC does not read', { invalid: 1 }, () => [

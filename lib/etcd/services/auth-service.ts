@@ -98,7 +98,9 @@ export function authenticate(logIn: (name: string, password: string) => Promise<
   return unary(authenticateRequest, authenticateResponse, async ({ name, password }, { timeout }) => {
     const node = await logIn(name, password).catch((error: unknown) => {
       const isWrong = error instanceof StrettoError && error.code === 'UNAUTHENTICATED'
-      throw isWrong ? knownError('invalidArgument', 'authentication failed, invalid user ID or password') : error
+      throw isWrong
+        ? knownError('invalidArgument', 'authentication failed, invalid user ID or password', 'UNAUTHENTICATED')
+        : error
     })
     // After exactly this answer, clients that have a password continue without it.
     if (node === null) throw knownError('failedPrecondition', 'authentication is not enabled')

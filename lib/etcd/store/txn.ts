@@ -111,7 +111,7 @@ async function executeDeep(context: TxnContext, txn: Partial<TxnRequest>, until:
 function explain(error: unknown, past: PastRanges): never {
   const code = error instanceof StrettoError ? error.code : null
   // The only conditions of operations are those of puts that keep the value or lease.
-  if (code === 'CONDITION_FAILED') throw knownError('invalidArgument', 'key not found')
+  if (code === 'CONDITION_FAILED') throw knownError('invalidArgument', 'key not found', code)
   throw (code === 'BAD_REQUEST' ? past.error : undefined) ?? error
 }
 
