@@ -139,9 +139,9 @@ export class World {
 
   /** The cases in which the manual says that a loop continues from the history. */
   #needsHistory(kind: string | undefined): boolean {
-    const { crowd, size } = this.#setting
-    // A crowd of ranges takes the places of the client, and any other one the memory that a node keeps for readers.
-    const isParked = crowd !== null && size.count * size.bytes > rangeAheadBytes
+    const { size } = this.#setting
+    // The other handles can take the client's places for ranges, or the memory that a node keeps for its readers.
+    const isParked = size.count * size.bytes > rangeAheadBytes
     return kind === 'index range' || (kind === 'range' && (isParked || this.#faults.includes('reset')))
   }
 
