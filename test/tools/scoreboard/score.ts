@@ -1,7 +1,7 @@
 // Runs the seeds of one scenario, compares its rows with the record, and decides what the record says afterwards.
 //
 // A row that has not changed keeps its record. So small losses add up against the same results until they fail.
-import { type Change, changeOf, decision, meanOf, type Stage, screening } from './compare.ts'
+import { type Change, changeOf, decision, isUsual, meanOf, type Stage, screening } from './compare.ts'
 import { type RecordedRow, shortened } from './record.ts'
 import type { Figures, Scenario } from './scenario.ts'
 
@@ -31,8 +31,13 @@ export async function score(
     while (runs.length < stage.seeds) runs.push(await runSeed(scenario, firstSeed + runs.length))
     return rowsOf(runs, record, stage)
   }
+  if (runsAllSeeds) return runUpTo(decision)
+  const glanced = await runUpTo({ ...screening, seeds: 1 })
+  const isAsRecorded = ({ figure, results, recorded, verdict }: ScoredRow): boolean =>
+    verdict === 'same' && isUsual(runs[0]![figure]!, results[0]!, recorded!.results)
+  if (glanced.every(isAsRecorded)) return glanced
   const screened = await runUpTo(screening)
-  return runsAllSeeds || screened.some(({ verdict }) => verdict !== 'same') ? runUpTo(decision) : screened
+  return screened.some(({ verdict }) => verdict !== 'same') ? runUpTo(decision) : screened
 }
 
 async function runSeed(scenario: Scenario, seed: number): Promise<Figures> {

@@ -94,10 +94,12 @@ t.test('a run that fails records no gain', async t => {
 t.test('the other seeds run only if the first ones differ from the record, and then they decide', async t => {
   const board = await recorded(t, { a: waiting(100) })
   const unlucky: Scenarios = { a: seed => waiting(seed <= 4 ? 200 : 100)(seed) }
-  for (const [seeds, ...args] of [['12'], ['4', '--first-seed=5'], ['12', '--first-seed=5', '--all-seeds']]) {
+  for (const [seeds, ...args] of [['12'], ['1', '--first-seed=5'], ['12', '--first-seed=5', '--all-seeds']]) {
     t.ok(await board.run(unlucky, ...args))
-    t.match(board.output, `a (${seeds} seeds`)
+    t.match(board.output, `a (${seeds} seed`)
   }
+  t.ok(await board.run({ a: waiting(103) }))
+  t.match(board.output, 'a (4 seeds', 'a result between half of the tolerance and all of it gets further seeds')
 })
 
 t.test('a row that is new, gone or no number fails', async t => {

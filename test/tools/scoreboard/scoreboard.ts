@@ -55,7 +55,9 @@ async function scoreAndPrint(
   try {
     const recorded = record.filter(({ scenario }) => scenario === name)
     const rows = await score(scenarios[name]!, recorded, options)
-    print(`${name} (${rows[0]!.results.length} seeds, ${cpuTimeSince(before)})`)
+    print(
+      `${name} (${rows[0]!.results.length} seed${rows[0]!.results.length === 1 ? '' : 's'}, ${cpuTimeSince(before)})`
+    )
     for (const row of rows) print(formatScoredRow(row))
     return rows
   } catch (error) {
