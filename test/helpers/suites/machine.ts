@@ -39,7 +39,10 @@ export function machineSuite(t: Test, name: string, create: () => Promise<Machin
     await driver.open()
     t.same(await driver.apply(), [], 'no batches, no outcomes')
     const batches = [driver.record(0), driver.record(1), driver.record(2)]
-    const outcomes = await driver.apply(...batches)
+    const outcomes = [...(await driver.apply(...batches))]
+    // A machine may end its turn after any batch, which it does if the computer stalls.
+    for (const [number, batch] of batches.entries())
+      if (number > 0 && number === outcomes.length) outcomes.push(...(await driver.apply(batch)))
     t.equal(outcomes.length, 3)
     let revision = 0
     for (const [number, one] of outcomes.entries()) {
