@@ -66,5 +66,9 @@ t.test('a listed job', async t => {
       await queue.schedule('yearly', data, (options = { ...options, ...change }))
       t.strictSame([before, await isAccepted(schedule)], [true, false], JSON.stringify(change))
     }
+    const removed = await listed('yearly')
+    await queue.unschedule('yearly')
+    await queue.schedule('yearly', data, options)
+    t.equal(await isAccepted(removed), false, 'an equal one has been created')
   })
 })
