@@ -3,7 +3,7 @@
 // The rule: a correction changes all its rows if each is as the administrator has seen it, and otherwise none.
 // `judgeCorrection` decides that, for the leader and for a preview.
 import { sha256 } from '../base/checksum/sha256.ts'
-import { base64Of } from '../base/text/base64.ts'
+import { base64Of } from '../base/process/base64.ts'
 import { encodeText } from '../client/values/encoding.ts'
 import { nestingMax, packValue } from '../protocol/machine/values.ts'
 import { type CorrectionName, callKind } from './calls.ts'

@@ -17,8 +17,8 @@ const shapes = {
 }
 
 const programOf = (shape: string): string => `
-  import { packState } from '../deterministic/saved-state/lib/deterministic/saved-state/pack-state.ts'
-  import { unpackState } from '../deterministic/saved-state/lib/deterministic/saved-state/unpack-state.ts'
+  import { packState } from './lib/deterministic/saved-state/pack-state.ts'
+  import { unpackState } from './lib/deterministic/saved-state/unpack-state.ts'
   const list = (length, item) => Array.from({ length }, item && ((_, at) => item(at)))
   const held = []
   // Nothing of a function that has returned keeps a state alive.
