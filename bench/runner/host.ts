@@ -40,7 +40,10 @@ export function describeMachine(hostsNodes: boolean): Machine {
 }
 
 /** Returns a warning if the CPUs are busy. Call it before the benchmark has started any process. */
-export async function busyMachineRemarks(readCpus = cpus, readOwn = process.cpuUsage): Promise<string[]> {
+export async function busyMachineRemarks(
+  readCpus = cpus,
+  readOwn = (since?: NodeJS.CpuUsage) => process.cpuUsage(since)
+): Promise<string[]> {
   const [before, ownBefore] = [readCpus(), readOwn()]
   await sleep(busyLookMs)
   const growthOf = (after: CpuInfo[], read: (times: CpuInfo['times']) => number): number =>
