@@ -28,6 +28,8 @@ export interface RowCorrection {
 export interface Correction {
   readonly rows: readonly RowCorrection[]
   readonly caller?: CommandCaller | undefined
+  /** The position of the run that this takes back. */
+  readonly undoes?: string | undefined
 }
 
 /** A conflict names the first row that is not as the administrator has seen it. */
@@ -59,8 +61,8 @@ export function judgeCorrection(rows: readonly RowCorrection[], current: readonl
 export function correctRows(
   channel: MachineChannel,
   name: CorrectionName,
-  { rows, caller }: Correction
+  { rows, caller, undoes }: Correction
 ): Promise<CorrectionResult> {
-  const input = { rows, ...(caller && { caller }) }
+  const input = { rows, ...(caller && { caller }), ...(undoes && { undoes }) }
   return sendCommand(channel, { kind: callKind.administration, name, input }) as Promise<CorrectionResult>
 }

@@ -50,7 +50,7 @@ t.test('the check of one run does not read the later changes of other rows', asy
   t.equal((await findUndone(counting, [undo])).size, 0)
   t.equal(counted.queries, 2)
 
-  await correctRows(node, 'undo', { rows: undo.changes.map(rowCorrectionOf) })
+  await correctRows(node, 'undo', { rows: undo.changes.map(rowCorrectionOf), undoes: run.position })
   t.equal((await findUndone(node, [undo])).size, 1)
 })
 
@@ -60,7 +60,10 @@ t.test('the undo of a later, equal run does not count as that of an earlier one'
   for (const run of (await all(history('orders', 'a'))).slice(1).toReversed()) {
     const undo = { ...run, changes: reversedChanges(run) }
     t.equal((await findUndone(node, [undo])).size, 0)
-    t.equal(await correctRows(node, 'undo', { rows: undo.changes.map(rowCorrectionOf) }), 'applied')
+    t.equal(
+      await correctRows(node, 'undo', { rows: undo.changes.map(rowCorrectionOf), undoes: run.position }),
+      'applied'
+    )
     t.equal((await findUndone(node, [undo])).size, 1)
   }
 })

@@ -159,7 +159,7 @@ t.test('the rows of a machine with a history', { skip }, async t => {
       ['Zoë', { ...order, status: 'paid' }],
       ['till', { sum: 12 }]
     ])
-    t.strictSame(await agree('Take this run back', 'a later undo has made these changes'), [])
+    t.strictSame(await agree('Take this run back', 'an undo has already taken this run back'), [])
   })
 
   await t.test('an edit keeps the values that JSON lacks, and is refused after another change', async t => {

@@ -45,9 +45,12 @@ export function RunView({ channel, position }: Pick<RowProps, 'channel'> & { rea
   const undo = async (): Promise<void> => {
     const changes = reversedChanges(run)
     if ((await findUndone(channel, [{ ...run, changes }])).size > 0)
-      throw new Error('Nothing was done, because a later undo has made these changes. To repeat them, edit the rows.')
+      throw new Error(
+        'Nothing was done, because an undo has already taken this run back. To change its rows, edit them.'
+      )
     const tasks = run.hasTasks ? ' It has also changed timers or effects, which stay as they are.' : ''
-    await askAndCorrect(channel, 'undo', `Take back ${countText(changes.length, 'row')} of this run?${tasks}`, changes)
+    const question = `Take back ${countText(changes.length, 'row')} of this run?${tasks}`
+    await askAndCorrect(channel, 'undo', question, changes, position)
   }
   return (
     <>
