@@ -6,7 +6,7 @@ import { type MachineChannel, sendQuery } from './client.ts'
 import { formatTaggedJson } from './tagged-json.ts'
 
 /** The changes that take a run back, with the position of that run. */
-type RunUndo = Pick<RuleBatch, 'changes'> & Partial<Pick<RuleBatch, 'position'>>
+type RunUndo = Pick<RuleBatch, 'changes'> & Partial<Pick<RuleBatch, 'position' | 'undoes'>>
 
 const sourceOf = (channel: MachineChannel) => ({ send: sendQuery.bind(null, channel), watches: channel.watches })
 
@@ -33,25 +33,50 @@ export async function findUndone(channel: MachineChannel, groups: readonly RunUn
   if ((await inspectMachine(channel, 'overview')).history === undefined) return new Set()
   const { position = 'oldest', changes } = groups.at(-1)!
   const readLater = (row?: ChangePageRequest['row']): Promise<Set<string>> =>
-    readUndoneRows(channel, position, row).catch((error: unknown) => {
+    readUndoneRows(channel, groups, position, row).catch((error: unknown) => {
       if (!hasCode(error, 'COMPACTED')) throw error
-      return readUndoneRows(channel, 'oldest', row)
+      return readUndoneRows(channel, groups, 'oldest', row)
     })
   // A busy machine has millions of later runs. For a single run, the history of one row mostly settles the question.
   const [first] = groups.length === 1 ? changes : []
   if (first !== undefined && !(await readLater({ table: first.table, key: first.key })).has(rowOfRun(position, first)))
     return new Set()
   const rows = await readLater()
-  return new Set(groups.filter(group => group.changes.every(change => rows.has(rowOfRun(group.position, change)))))
+  const undone = new Set(groups.filter(group => group.changes.every(each => rows.has(rowOfRun(group.position, each)))))
+  const skipped = new Set(Array.from(undone, ({ position }) => position))
+  // A run and its undo cancel out, so to take back only the undo would put the run in force again.
+  for (const group of groups) if (group.undoes !== undefined && skipped.has(group.undoes)) undone.add(group)
+  return undone
 }
 
-async function readUndoneRows(channel: MachineChannel, after: string, row: ChangePageRequest['row']) {
+/**
+ * An undo also counts for the newer runs among the groups that have changed its row before it. The command has passed
+ * them, because the row was already as wanted, so no undo names them.
+ */
+async function readUndoneRows(
+  channel: MachineChannel,
+  groups: readonly RunUndo[],
+  after: string,
+  row: ChangePageRequest['row']
+): Promise<Set<string>> {
+  const selected = new Set(groups.map(({ position }) => position))
   const undos: [ofUndo: string, ofRun: string][] = []
+  const runsByRow = new Map<string, string[]>()
+  const add = ({ position, undoes }: Pick<RuleBatch, 'position' | 'undoes'>, change: TableChange): void => {
+    const id = rowOfRun(undefined, change)
+    const runs = runsByRow.get(id) ?? []
+    runsByRow.set(id, runs)
+    if (undoes === undefined) return void runs.push(position)
+    const at = runs.lastIndexOf(undoes)
+    for (const run of at < 0 ? [undoes] : runs.splice(at))
+      undos.push([rowOfRun(position, change), rowOfRun(run, change)])
+  }
+  for (const group of groups)
+    if (group.position === after) for (const change of group.changes) add({ position: after }, change)
   for (let page = { position: after, hasMore: true }; page.hasMore; ) {
     const { batches } = (page = await readChangePage(sourceOf(channel), { after: page.position, row }))
-    for (const { position, undoes, changes } of batches as RuleBatch[])
-      if (undoes !== undefined)
-        for (const each of changes) undos.push([rowOfRun(position, each), rowOfRun(undoes, each)])
+    for (const run of batches as RuleBatch[])
+      if (run.undoes !== undefined || selected.has(run.position)) for (const change of run.changes) add(run, change)
   }
   const rows = new Set<string>()
   for (const [ofUndo, ofRun] of undos.toReversed()) if (!rows.has(ofUndo)) rows.add(ofRun)
