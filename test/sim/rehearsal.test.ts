@@ -44,6 +44,13 @@ t.test('a bug in a new rule is a violation in every seed, also if the run is too
   t.match(violations[0]!.message, /`apply` has failed: TypeError.*seat.*\n\s+at /)
 })
 
+t.test('the new rules also run if a slow disk or a crash has delayed the commands after the rise', async t => {
+  for (const seed of [46_721, 46_726]) {
+    const { violations } = await rehearse(Number, version => (version < 2 ? 1 : missing.seat), { seed, duration: '1s' })
+    t.equal(violations[0]?.invariant, 'rule-failed', `seed ${seed}`)
+  }
+})
+
 t.test('a release that keeps the bug of an old rule, and mends it with its version, gets only a warning', async t => {
   const { violations, warnings } = await rehearse(
     () => missing.seat,
