@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { t } from 'tap'
 import { root } from './compile.ts'
-import { isAt, jobsOf, partOf, quickPaths, requiredSystemPaths, testFiles } from './suites.ts'
+import { deferredPaths, isAt, jobsOf, partOf, quickPaths, requiredSystemPaths, testFiles } from './suites.ts'
 
 const selections = [
   { ci: false, all: false },
@@ -36,7 +36,9 @@ t.test('each job is in exactly one part', async t => {
 
 t.test('the paths and the commands name files that exist', async t => {
   const files = testFiles()
-  const empty = [...quickPaths, ...requiredSystemPaths].filter(path => !files.some(file => isAt(file, [path])))
+  const empty = [...quickPaths, ...requiredSystemPaths, ...deferredPaths].filter(
+    path => !files.some(file => isAt(file, [path]))
+  )
   const named = everything.flatMap(job => job.match(/(?:\.ci|test)\/[\w./-]+/g) ?? [])
   t.strictSame([...empty, ...named.filter(file => !existsSync(join(root, file)))], [])
 })
