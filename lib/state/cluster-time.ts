@@ -16,11 +16,22 @@ export class ClusterTime {
   /** Timestamp of the last entry in the log. */
   #lastStamp = 0
   #since = 0
+  #sent = 0
   #leading = false
 
   /** The current value, which the welcome message and heartbeats contain. */
   get time(): number {
     return Math.floor(this.#time)
+  }
+
+  /** The time that the leader and its followers both know. */
+  get sharedTime(): number {
+    return this.#leading ? this.#sent : this.time
+  }
+
+  /** Returns the time for a message of the leader. */
+  send(): number {
+    return (this.#sent = this.time)
   }
 
   /** Called with the timestamp of the last entry whenever the end of the log changes. */

@@ -67,9 +67,14 @@ t.test('the events stay for 5 s, later ones are kept, and their numbers continue
   t.has(await eventAfter(3), { index: 4, event: 'third' })
 })
 
-for (const voters of [2, 3])
-  t.test(`${voters} voters with long saves keep their turns, and no call fails`, async t => {
-    const { scene, erasures, nodes } = await withSecret(voters, notes(longSaveMs))
+// With the fixed seed, the leader reaches the time of the shared save in a turn in which it sends nothing.
+for (const [voters, clusterSeed] of [
+  [2, 868_348],
+  [2, seed],
+  [3, seed]
+] as const)
+  t.test(`${voters} voters with long saves keep their turns, and no call fails (seed ${clusterSeed})`, async t => {
+    const { scene, erasures, nodes } = await withSecret(voters, notes(longSaveMs), clusterSeed)
     await scene.pass(15_000)
     scene.stops.length = 0
     const run = erasures.begin()
