@@ -43,3 +43,30 @@ t.test('0.17.0 refuses a history, leaves it intact, and works after the way back
   await app.stop()
   t.equal(await (await start(earlier, {})).query.note(), 'kept')
 })
+
+t.test('a node of 0.17.0 refuses callers, histories and corrections with the advice to upgrade', async t => {
+  const [dataDir, listen] = [join(t.testdir({}), 'data'), `127.0.0.1:${await freeBasePort()}`]
+  const earlier = await releasedProgram(releaseNamed('18fd54fe'))
+  const { defineMachine, table } = await earlier.loadEntry<typeof Machines>('./machine')
+  const { startNode } = await earlier.loadEntry<typeof Nodes>('./node')
+  const machine = defineMachine({
+    state: { notes: table<string>() },
+    commands: { write: ({ state }, note: string) => state.notes.set('a', note) }
+  })
+  const node = await startNode({ machine, dataDir, listen, ballast: '0', log: silentLog })
+  t.teardown(() => node.stop())
+  await node.ready({ timeout: '60s' })
+  const input = '{"table":"notes","key":"a","value":"x"}'
+  const calls = [
+    ['call', 'write', '"x"', '--caller', 'user=u1'],
+    ['machine', 'changes'],
+    ['machine', 'history', 'notes', '"a"'],
+    ['machine', 'correct', '-'],
+    ['machine', 'correct', '-', '--yes']
+  ]
+  for (const args of calls) {
+    const { code, err } = await runCommand([...args, '--endpoints', listen], { input })
+    t.match([code, err], [1, /: upgrade all nodes to 0\.18\.0\n$/], args.join(' '))
+  }
+  t.equal((await runCommand(['machine', 'rows', 'notes', '--endpoints', listen])).out, '')
+})
