@@ -85,6 +85,20 @@ t.test('a run warns unless a command has succeeded under the new rules', async t
   )
 })
 
+t.test('a deploy does not go on for long if the new rules refuse all commands', async t => {
+  const refusing: Rule = version => {
+    if (version >= 2) throw new Error('sold out')
+    return 1
+  }
+  let calls = 0
+  await rehearse(Number, refusing, {
+    duration: '1s',
+    faults: [],
+    onSeed: ({ operations }) => void (calls = operations)
+  })
+  t.ok(calls < 200, `${calls} calls`)
+})
+
 const invoice = (currency: unknown) => ({ a: { b: { lines: [...Array.from({ length: 150 }, String), { currency }] } } })
 
 t.test('the results of two releases are shown where they differ', async t => {
