@@ -22,6 +22,12 @@ class Port {
     return this
   }
 
+  /** Refuses a call every 500 ms. */
+  refuseUntil(end: number): this {
+    for (let calledAt = this.now; calledAt < end; calledAt += 500) this.patience.onRefused(calledAt)
+    return this
+  }
+
   limit(calledAt = this.now, idleAt = -Infinity): number {
     return this.patience.waitMsMax(calledAt, idleAt)
   }
@@ -90,9 +96,11 @@ t.test('a limit lasts 30 s only if calls time out that were made after earlier t
   const port = new Port().at(0, ...wave).at(5_000, ...timeouts)
   t.equal(port.limit(5_800), Infinity)
   t.equal(port.at(5_500, ...timeouts).limit(6_300), Infinity)
-  port.at(11_000, ...timeouts)
+  port.at(11_000, ...timeouts).refuseUntil(20_001)
+  t.strictSame([port.limit(22_999), port.limit(23_000)], [200, Infinity], 'it ends 3 s after the last refusal')
+  port.refuseUntil(50_000)
   t.strictSame([port.limit(40_999), port.limit(41_000)], [200, Infinity])
-  port.at(100_999, ...timeouts)
+  port.at(100_999, ...timeouts).refuseUntil(131_000)
   t.equal(port.limit(130_998), 200, 'a queue that grows slowly needs no second wave')
   t.equal(
     port

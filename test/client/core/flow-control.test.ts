@@ -461,7 +461,7 @@ t.test('after the distance has grown, calls gather only if they exceed the windo
 /** Has an answer for 32 calls after 800 ms, of which the path takes none, and a further call in its queue. */
 function busyFlow(waitMsMax: number, limitEndsAt = Infinity): FlowControl {
   const limitAt = (at: number): number => (at <= limitEndsAt ? waitMsMax : Infinity)
-  const flow = new FlowControl('calls', true, { waitMsMax: limitAt, workMsMax: limitAt })
+  const flow = new FlowControl('calls', true, { waitMsMax: limitAt, workMsMax: limitAt, onRefused() {} })
   for (const [count, sentAt, answeredAt] of [
     [1, 0, 0],
     [32, 0, 800]
