@@ -2,9 +2,12 @@
 import { t } from 'tap'
 import type { startNode } from '../../lib/embedded/node.ts'
 import {
+  type DefinedClient,
   defineMachine,
   type EffectHandlers,
   effect,
+  type MachineDefinition,
+  type machineClient,
   type ReadContext,
   type RuleContext,
   refusal,
@@ -22,6 +25,15 @@ async function echo<Value>(value: Value): Promise<Value[]> {
 }
 
 t.test('a generic result reaches the caller with its type', async t => t.strictSame(await echo(1n), [1n, 1n]))
+
+t.test('a helper for the client of any machine takes a typed one', async t => {
+  const machine = defineMachine({ state: { seats: table<string>() }, commands: { count: () => 1 } })
+  type Client = DefinedClient<typeof machine>
+  true satisfies Accepts<DefinedClient<MachineDefinition>, Client>
+  true satisfies Accepts<ReturnType<typeof machineClient>, Client>
+  false satisfies Accepts<Parameters<Client['history']>, ['seats', number]>
+  t.equal(await testMachine(machine).call.count(), 1)
+})
 
 t.test('a helper can refuse without the type of the refusals', async t => {
   const state = { names: table<string>() }
