@@ -51,6 +51,16 @@ t.test('the new rules also run if a slow disk or a crash has delayed the command
   }
 })
 
+t.test('the new rules also run if many queries come before the next command', async t => {
+  const workload: SimulateOptions['workload'] = async ({ client, running, sleep, process }) => {
+    const { propose, query } = jsonClient<JsonMachine>(client)
+    while (running()) await Promise.allSettled(process === 1 ? [propose(1), sleep(5_000)] : [query(1), sleep(20)])
+  }
+  const options = { duration: '1s', faults: [], workload } as const
+  const { violations } = await rehearse(Number, version => (version < 2 ? 1 : missing.seat), options)
+  t.equal(violations[0]?.invariant, 'rule-failed')
+})
+
 t.test('a release that keeps the bug of an old rule, and mends it with its version, gets only a warning', async t => {
   const { violations, warnings } = await rehearse(
     () => missing.seat,
