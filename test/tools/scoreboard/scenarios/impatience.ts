@@ -79,6 +79,25 @@ export const impatience: Scenarios = {
     }
   ),
 
+  /** Patient callers overload the node for 30 s. Light traffic goes on, and every 4 s a page makes calls for 1 s. */
+  'impatient-http-pages-after-rush': at(http('command'), async (testbed, entrance) => {
+    const call = (): Promise<void> => attempt(testbed, entrance, workMs, 60_000)
+    const [steady, pages] = [new Load(testbed).callers(2, call, 50), new Load(testbed)]
+    await new Load(testbed).arrivals(2 * capacity, 30_000, call)
+    for (let page = 0; page < 4; page++) {
+      await testbed.sleep(4_000)
+      await concurrently(capacity, () => pages.make(call))
+    }
+    await steady.stop()
+    return { 'failed calls of pages': incidents(pages.errors.length, 0) }
+  }),
+
+  /** Lists of 400 ms arrive at over twice the capacity for 12 s, and their callers wait as long as it takes. */
+  'impatient-etcd-range-lists-without-deadline': at(etcdRanges, async (testbed, entrance) => {
+    const load = await new Load(testbed).arrivals(6, 12_000, () => attempt(testbed, entrance, 400, 60_000))
+    return { failures: incidents(load.errors.length, 0) }
+  }),
+
   /** Seventy long ranges take 3.5 s together, and ninety workers begin to read short ones meanwhile. */
   'impatient-etcd-range-burst-among-workers': at(etcdRanges, async (testbed, entrance) => {
     let failures = 0

@@ -115,11 +115,12 @@ export const etcdRanges: OpenEntrance = async testbed => {
       admission.run(
         { timeout: timeoutMsDefault, signal },
         async ({ timeout }, progress) => {
-          const until = testbed.now + timeout
           for (let leftMs = ms; leftMs > 0; leftMs -= pageMs) {
             signal.throwIfAborted()
-            if (testbed.now >= until) throw new StrettoError('TIMED_OUT', 'the range has timed out')
+            // As in the store, each page has the whole timeout.
+            const until = testbed.now + timeout
             await compute(Math.min(leftMs, pageMs))
+            if (testbed.now >= until) throw new StrettoError('TIMED_OUT', 'the range has timed out')
             progress.keys += Math.min(leftMs, pageMs) * keysPerMs
           }
         },
